@@ -70,8 +70,6 @@ def apply_on_node(run: NodeRun) -> Report:
             result = change_layout(run, findings)
         else:
             result = start_corosync(run, findings)
-        if not run.test and (is_success(result) or (run.touched and not run.has_lost_carrier)):
-            close_ports(run, _list_nodes_to_close(run))
         if run.acts and result == "already":
             result = "reached"
         if is_success(result) and not run.joined:
@@ -84,6 +82,9 @@ def apply_on_node(run: NodeRun) -> Report:
             run.report["backup_links"] = sorted(backup)
         elif _ends_change(run, result):
             release_guards(run.backend, run.observed)
+        if not run.test and (is_success(result) or (run.touched and not run.has_lost_carrier)):
+            has_closed = close_ports(run, _list_nodes_to_close(run, result))
+            result = "reached" if has_closed and result == "already" else result
         if not is_success(result):
             run.report_state(run.observed)
         run.result = result
@@ -95,21 +96,22 @@ def apply_on_node(run: NodeRun) -> Report:
     return report
 
 
-def _list_nodes_to_close(run: NodeRun) -> list[str]:
-    """Return the nodes that may have a public link without firewall rules; none while quorum is at stake.
+def _list_nodes_to_close(run: NodeRun, result: Result) -> list[str]:
+    """Return the nodes that have quorum, and may have a public link without firewall rules.
 
-    The peers' facts do not show their rules, and each call there has to start a Salt. So a failover asks them
-    only if this node lacks the rules too. Otherwise they check their own ports when they move their names.
+    The peers' facts do not show their rules, and each call there has to start a Salt. So they are asked only
+    if this node lacks the rules too, or has got a public link. A peer that follows with its names needs no
+    call, because that run closes its ports.
     """
     request = run.request
     own = list_unprotected(run.observed, [run.node_name])
-    if run.joined or run.follows_peer or not run.local_node.quorate:
+    if run.names is NameScope.ALL:
+        asks_peers = bool(own) and not is_success(result)
+    else:
+        before = map_public_ports(run.before.node(run.node_name))
+        asks_peers = bool(own or (run.rounds and map_public_ports(run.local_node).items() - before.items()))
+    if not asks_peers or run.joined or run.follows_peer or not run.local_node.quorate:
         return own
-    added = (
-        map_public_ports(run.local_node).items() - map_public_ports(run.before.node(run.node_name)).items()
-    )
-    if not own and not (run.rounds and added and run.names is not NameScope.ALL):
-        return []
     peers = [name for name, minion in request.peers.items() if minion not in request.targets]
     return own + [name for name in peers if name in run.observed.with_quorum]
 

@@ -24,6 +24,8 @@ from pve_corosync.verification.stalls import OLD_NETWORK
 
 #: seconds that a peer may take for a phase, including its wait while other nodes hold the cluster's lock.
 PEER_TIMEOUT_S = 600.0
+#: codes of a peer's warnings that this node's report passes on, because only the peer can find them.
+PEER_WARNINGS = (OLD_NETWORK, "firewall-missing")
 NAMES, CERTIFICATES, SERVICES = PHASES = ("move_primary", "update_certs", "reload_services")
 #: codes of the link change's findings that are dropped once the node names have moved. The checklist then
 #: shows the current state of the names.
@@ -182,7 +184,7 @@ class _Peers:
                 self.explained[name] = publication.describe_outdated(self.run, name)
         for name, report in reports.items():
             self.explained |= {name: item for item in report["findings"] if item["code"] == "members-stale"}
-            self.run.add_findings(*(item for item in report["findings"] if item["code"] == OLD_NETWORK))
+            self.run.add_findings(*(item for item in report["findings"] if item["code"] in PEER_WARNINGS))
             if report["retcode"]:
                 text = next((item["text"] for item in errors(report["findings"])), report["summary"])
                 self.problems.setdefault(name, text)

@@ -5,7 +5,7 @@ from pve_corosync.run.run import Run
 
 from tests.support.incidents.world import open_plain_world
 from tests.support.simulator.firewall_scenes import THREE, apply_state, edit_by_hand, is_settled
-from tests.support.simulator.simulated_firewall import FIREWALL_ON
+from tests.support.simulator.simulated_firewall import FIREWALL_ON, FirewallPrograms
 
 #: another customer of the hoster, in the nodes' public subnet.
 NEIGHBOUR = "198.51.100.77"
@@ -59,6 +59,20 @@ def test_a_failover_before_the_first_highstate_closes_its_ports_and_leaves_ssh_o
     world.power_off("pve2")
     world.boot("pve2")
     assert list_open(world) == [] and world.sim.partitions() == [[*THREE]]
+
+
+def test_a_failover_on_one_console_closes_the_ports_of_its_peers_and_names_one_that_cannot(
+    world, monkeypatch
+):
+    run_nft = FirewallPrograms._nft
+
+    def fail_on_pve3(machine, *arguments):
+        return (127, "nft: not found") if machine.name == "pve3" else run_nft(machine, *arguments)
+
+    monkeypatch.setattr(FirewallPrograms, "_nft", fail_on_pve3)
+    (report,) = world.type(f"{CONSOLE} degraded degraded=True", ["pve1"])
+    warnings = [item["data"]["nodes"] for item in report["findings"] if item["code"] == "firewall-missing"]
+    assert (report["retcode"], warnings, list_open(world)) == (0, [["pve3"]], ["pve3"])
 
 
 def test_a_console_closes_no_port_before_quorum_is_back(world):
