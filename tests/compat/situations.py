@@ -360,6 +360,11 @@ class Cluster:
         self.trees = dict(trees)
         self.servers = {node: JobServer(node, partial(self._load_functions, node)) for node in lab.nodes}
 
+    def upgrade(self, node):
+        """Give a node today's code."""
+        del self.trees[node]
+        self.servers[node] = JobServer(node, partial(self._load_functions, node))
+
     def record(self):
         """Have programs print what the real ones did."""
         for (program, verb), capture in RECORDED.items():

@@ -72,11 +72,29 @@ def test_a_minion_that_was_not_restarted_goes_back_to_the_previous_release(today
     assert ended(tmp_path / "x", today, old) == ended(tmp_path / "y", old)
 
 
-def test_a_node_that_was_not_synced_does_not_keep_the_cluster_without_quorum(tmp_path):
+def fail_over_beside_the_previous_release(tmp_path, sync):
+    """Return the report of a failover after the only link was cut; pve2 has missed the upgrade."""
     old = releases.unpack(releases.PREVIOUS, tmp_path / "old")
     (tmp_path / "world").mkdir()
-    command = [sys.executable, REPO / "tests/compat/fleet.py", tmp_path / "world", REPO, old]
-    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=patient(60))
+    command = [sys.executable, REPO / "tests/compat/fleet.py", tmp_path / "world", old, sync]
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=patient(180))
     assert done.returncode == 0 and "TOLD" in done.stdout, done.stderr[-3000:]
     report = json.loads(done.stdout.split("TOLD")[1])
-    assert (report["result"], report["quorate"]) == ("reached", [True, True]), report["summary"]
+    assert report["quorate"] == [True, True] and "corosync.step" in report["called"], report["summary"]
+    return report
+
+
+def test_a_node_of_the_previous_release_regains_quorum_and_is_synced_before_its_name_moves(tmp_path):
+    report = fail_over_beside_the_previous_release(tmp_path, "syncs")
+    assert report["result"] == "reached" and report["published"] == report["public"], report["findings"]
+    assert report["called"][-2:] == ["saltutil.sync_all", "saltutil.refresh_modules"]
+    assert "pve_node.names" not in report["called"]
+
+
+def test_if_the_sync_fails_that_name_stays_and_the_run_names_the_sync(tmp_path):
+    report = fail_over_beside_the_previous_release(tmp_path, "fails")
+    assert report["retcode"] == 1 and "salt pve2 saltutil.sync_all" in report["findings"][0]["remedy"]
+    assert [name for name, address in report["public"].items() if report["published"][name] != address] == [
+        "pve2"
+    ]
+    assert "pve_node.restart_pve_cluster" not in report["called"]

@@ -164,3 +164,33 @@ def test_an_upgrade_in_an_outage_needs_no_restart_and_the_failback_follows(packe
     assert addresses(lab) == NOMINAL and members(lab, "pve1") == VRACK
     said(lab, "watch-healthy")
     assert daemons(lab) == started
+
+
+@pytest.mark.parametrize("earlier", [releases.PREVIOUS], indirect=True)
+def test_a_node_that_has_missed_the_upgrade_returns_as_the_network_fails(packed, earlier):
+    """The watch completes the failover, and nobody types a sync."""
+    lab, checkout = earlier
+    forgotten(lab, home="ask", boot_grace=0)
+    old_code = code_digest(lab)
+    lab.crash("pve2")
+    pull(lab, checkout, packed)
+    lab.salt_run("fileserver.clear_file_list_cache", check=True)
+    lab.salt_run("saltutil.sync_all", check=True)
+    lab.salt(f"--timeout={patient(SYNC_S):.0f}", "pve1", "saltutil.sync_all", timeout=300, check=True)
+    new_code = code_digest(lab)
+    assert new_code != old_code
+
+    lab.cut("vrack")
+    lab.boot("pve2")
+    started = starts(lab, "salt-minion", "pve-cluster")
+    in_force(lab, DEGRADED, 180)
+    acted(lab, "failover", "go-on")
+    assert members(lab, "pve1") == members(lab, "pve2") == PUBLIC
+    assert lab.call("pve2", "corosync.facts", check=True)["pve2"]["code"] == new_code
+
+    heal(lab)
+    said(lab, "watch-home-ready")
+    code, report = run(lab, "corosync.failback")
+    assert code == 0 and not failing(report), report
+    assert addresses(lab) == NOMINAL and members(lab, "pve1") == members(lab, "pve2") == VRACK
+    assert starts(lab, "salt-minion", "pve-cluster") == started

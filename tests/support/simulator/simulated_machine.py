@@ -15,6 +15,7 @@ import functools
 import ipaddress
 import json
 import os
+import pathlib
 import shutil
 import socket
 import sys
@@ -170,6 +171,8 @@ class Machine(FirewallPrograms):
         elif path == runs.REACHED:
             record = self.backend.reached.get(self.name)
             text = record and json.dumps(record)
+        elif path.endswith(".jsonl"):  # the nodes' journals are real files, beside the master's
+            return pathlib.Path(path).read_bytes()
         else:
             return self.daemon.disk.get(path)
         return None if text is None else text.encode("latin-1")
