@@ -2,8 +2,8 @@
 
     python fleet.py FOLDER CHECKOUT syncs|fails
 
-The last word says what becomes of a sync. Prints the report of ``corosync.failover degraded`` as JSON, with the
-nodes' quorum, their published addresses, and the functions that were called on pve2 while it had the old code.
+The last word says what becomes of a sync. Prints the report of ``corosync.failover degraded`` as JSON, with
+the nodes' quorum and published addresses, and the functions that were called on pve2 before its sync.
 """
 
 import hashlib

@@ -7,10 +7,9 @@ console decides, and the others join its failover.
 from __future__ import annotations
 
 from pve_corosync import commands
-from pve_corosync.cluster import compat
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import pinned_layout
-from pve_corosync.cluster.layouts.layout_record import LayoutRecord
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord, is_signed_on_node
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks import quality
 from pve_corosync.diagnosis import failover_choice
@@ -73,7 +72,7 @@ def _has_moved_names(record: LayoutRecord) -> bool:
     # A layout record's key ``console`` says that a failover from a console has moved the node names. Release
     # 0.5.0 wrote no such key, so assume that move if its record shows a failover run on a node.
     if record.console is None and record.derived is not None:
-        return record.layout != record.wanted and compat.is_signed_on_node(record.by)
+        return record.layout != record.wanted and is_signed_on_node(record.by)
     return bool(record.console)
 
 

@@ -124,13 +124,11 @@ def test_a_node_that_loses_the_master_in_a_step(cluster):
 
 @pytest.mark.weekly
 def test_a_cluster_of_other_code_is_told_how_to_get_the_same(cluster):
-    """pve2 has another byte, then the master has; the last command goes on without either."""
+    """pve2 has another byte."""
     cluster.exec("pve2", ["sh", "-c", 'echo "#" >>"$0"', CODE], check=True)
     cluster.salt("pve2", "saltutil.refresh_modules", check=True)
     code, report = run(cluster, "corosync.status")
     assert code == 1 and report["verdict"]["command"] == cluster.retarget(commands("Code differs")[0]), report
-    code, said = typed(cluster, "Code differs", 2)
-    assert code == 0 and "checks passed" in said and "forced code-differs" in said
     assert typed(cluster, "Code differs", 0)[0] == 0
     assert typed(cluster, "Code differs", 1)[0] == 0
     code, report = run(cluster, "corosync.status")

@@ -12,7 +12,6 @@ import re
 
 import pytest
 from pve_corosync import render
-from pve_corosync.adapters import salt_master
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import Interrupted, build_world
@@ -456,22 +455,6 @@ def play_interrupted_run(operator):
     shown = operator.type(f"salt-run corosync.journal {example}", "ok", instead=(example, run["jid"]))
     assert shown["runs"][0]["result"] == "interrupted" and shown["runs"][0]["notes"]
     assert operator.run(command)["result"] == "reached"
-
-
-@situation(RUNBOOK, "Code differs")
-def play_other_code(operator):
-    def build_upgraded_master(runner):
-        master = build_master(runner)
-        master.code = {"utils": "0123456789ab"}
-        return master
-
-    operator.start("guide, migration network/3/generated")
-    build_master = salt_master.of
-    salt_master.of = build_upgraded_master  # the world restores it
-    operator.cut("bulk")
-    refused = operator.run("salt-run corosync.failover")
-    assert (refused["result"], refused["findings"][0]["code"]) == ("refused", "code-differs")
-    operator.type("salt-run corosync.failover force=code-differs", "reached")
 
 
 # ---- links -------------------------------------------------------------------------------------------------

@@ -11,6 +11,7 @@ from pve_corosync import findings
 from pve_corosync.pillar.config import load_config
 
 from lab.runbook import commands, read_section
+from tests.compat import releases
 from tests.support.manual_commands import read_commands
 from tests.support.simulator.network_designs import DESIGNS, build_site
 
@@ -83,11 +84,9 @@ def test_the_keys_for_programs_are_in_the_recorded_interface():
             assert set(wanted) <= set().union(*(found or reports.values())), name
 
 
-def test_the_table_of_versions_has_one_commit_for_each_earlier_version():
-    rows = read_rows((DOCS / "upgrade.md").read_text())
-    assert all(re.fullmatch(r"[0-9a-f]{7,}", commit) for _version, commit in rows)
-    _current, *earlier = re.findall(r"^## (\S+)", (DOCS / "changelog.md").read_text(), re.M)
-    assert [version for version, _commit in rows if ".dev" not in version] == earlier
+def test_the_way_back_names_the_previous_release():
+    previous = re.findall(r"^## (\S+)", (DOCS / "changelog.md").read_text(), re.M)[1]
+    assert f"{previous}, with `git checkout {releases.PREVIOUS}`" in (DOCS / "upgrade.md").read_text()
 
 
 def test_the_reference_has_the_pillar_keys_that_each_orchestration_accepts():

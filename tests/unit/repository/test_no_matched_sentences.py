@@ -1,7 +1,7 @@
 """No decision depends on a sentence: rewording a message must never change what the code does.
 
-Sentences are matched only by the parsers of other programs' output, and by ``cluster/compat.py`` for earlier
-releases. The colours of a terminal are a highlighter over finished lines; the last test keeps its phrases in
+Sentences are matched only by the parsers of other programs' output, and for the stored signature of a
+layout record. The colours of a terminal are a highlighter over finished lines; the last test keeps its phrases in
 step with the messages.
 """
 
@@ -18,7 +18,13 @@ from tests.support.source_trees import nodes, tree
 
 SOURCES = sorted(REPO.glob("_[a-z]*/**/*.py"))
 #: the code that may match sentences
-PARSERS = ("tools", "conf", "cluster/compat.py", "adapters/salt_pillar.py", "adapters/terminal.py")
+PARSERS = (
+    "tools",
+    "conf",
+    "cluster/layouts/layout_record.py",
+    "adapters/salt_pillar.py",
+    "adapters/terminal.py",
+)
 #: codes that contain a space; reports and journals have them, so they are never reworded
 CODES = {
     *("broken off", "not true", "under way"),  # results
@@ -106,7 +112,7 @@ def find_matches(module, module_nodes):
 def test_only_parsers_match_sentences():
     matches = {path: list(find_matches(tree(path), nodes(path))) for path in SOURCES}
     parsers = {path for path in SOURCES if any(path.is_relative_to(CORE / name) for name in PARSERS)}
-    assert matches[CORE / "tools/pve.py"] and matches[CORE / "cluster/compat.py"]
+    assert matches[CORE / "tools/pve.py"] and matches[CORE / "cluster/layouts/layout_record.py"]
     assert REPO / "_modules/corosync.py" in matches
     elsewhere = [
         f"{path.relative_to(REPO)}:{line}: {text}"
