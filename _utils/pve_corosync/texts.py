@@ -7,6 +7,7 @@ import re
 from typing import Any
 
 from pve_corosync import timespec
+from pve_corosync.timespec import format_duration
 
 #: the most bytes that are read of one file. A hosts file of 10,000 lines, or the network configuration of
 #: 4,094 VLANs and their bridges, has less than 1 MiB.
@@ -74,10 +75,7 @@ def parse_integer(value: Any) -> int | None:
 
 def lasting(seconds: float) -> str:
     """Return a time that is over, in its greatest unit of which there are two."""
-    for size, name in ((86400, "days"), (3600, "h"), (60, "min")):
-        if seconds >= 2 * size:
-            return f"{seconds // size:.0f} {name}"
-    return f"{seconds:.0f} s"
+    return format_duration(seconds, is_rough=True)
 
 
 def on_purpose(planned: dict[str, Any], now: float) -> str:

@@ -26,18 +26,21 @@ def convert_duration(value: Any) -> Any:
     return int(duration[1]) * UNITS[duration[2]] if duration else value
 
 
-def format_duration(seconds: float) -> str:
+def format_duration(seconds: float, is_rough: bool = False) -> str:
     """Format a duration with all its units, such as ``1 h 30 min``.
 
     The units let the operator notice a duration that was not read as intended.
+
+    :param is_rough: Give only the greatest unit of which there are two, such as ``90 min`` or ``3 days``.
     """
     rest = round(seconds)
+    names = {"m": "min", "d": "days" if is_rough else "d"}
     parts = []
     for unit, size in reversed(UNITS.items()):
-        count, rest = divmod(rest, size)
-        if count:
-            parts.append(f"{count} {'min' if unit == 'm' else unit}")
-    return " ".join(parts) or "0 s"
+        if rest >= (2 * size if is_rough and size > 1 else size):
+            count, rest = divmod(rest, size)
+            parts.append(f"{count} {names.get(unit, unit)}")
+    return " ".join(parts[:1] if is_rough else parts) or "0 s"
 
 
 def parse(value: Any, now: float | None = None) -> float:

@@ -72,7 +72,7 @@ def shutdown_policy(text: str) -> str:
 def find_missing_units(state: dict) -> dict[str, str]:
     """Return ``{unit: its ActiveState}`` of HA's services that should run on a node, and do not.
 
-    An operator may disable them on a node that no HA guest may use. An earlier release reports neither.
+    An operator may disable them on a node that no HA guest may use.
 
     :param state: of ``ha_manager.facts``.
     """

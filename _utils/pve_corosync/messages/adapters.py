@@ -65,8 +65,6 @@ master-failed/watch | the watch stopped its check: {error}
 minion-restarting | waiting for {minions:and}: the highstate has restarted the minion
 orch-other | {names:and} on this master {names:is|are} not this project's; use the full names
     -> type the full name: {command}
-highstate-none | no top.sls assigns the state `corosync` to the nodes: highstate does not enforce the layout
-    -> add it to your own top.sls; see uses.md in the manual
 watch-pillar | {why}
 watch-pillar/lost | no node of cluster {cluster} has the pillar `corosync` any more
     -> restore its line in the pillar's top file, then: {salt-run:corosync.watch_look cluster={cluster}}

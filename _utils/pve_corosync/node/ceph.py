@@ -14,8 +14,7 @@ from pve_corosync.tools import ceph
 from pve_corosync.tools.corosync import OutputError
 
 CONF = "/etc/pve/ceph.conf"
-#: the file that lists the OSDs on which a run has set ``noout``. It is separate from HA's undo record,
-#: because a master of an earlier release rejects a node's facts if that record has an unknown entry.
+#: the file that lists the OSDs on which a run has set ``noout``.
 UNDO = f"{files.STATE_DIR}/undo-ceph.json"
 #: seconds for one command; an election of the monitors delays the answer by about five.
 TIMEOUT_S = 12.0

@@ -120,7 +120,7 @@ def check_access(names: dict[str, dict]) -> list[Finding]:
 
 
 def list_access(names: dict[str, dict], key: str) -> list[str]:
-    """Return the sources that any node reports under a key; an earlier release lacks some keys."""
+    """Return the sources that any node reports under a key."""
     return sorted({source for row in names.values() for source in (row.get("firewall") or {}).get(key, ())})
 
 

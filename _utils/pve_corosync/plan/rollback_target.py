@@ -157,7 +157,7 @@ def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -
         links[number] = {"network": network, **options}
         if network in down:
             links[number]["optional"] = True
-    # Include ``knet_mtu`` only if the pillar sets it, because a node of an earlier release refuses that key.
+    # Include ``knet_mtu`` only if the pillar sets it, because otherwise no run changes that value.
     # A derived layout lacks the keys that the pillar has gained since the failover.
     managed = defined.totem | config.layouts.home.totem
     keys = [key for key in TOTEM_KEYS if key != KNET_MTU or key in managed]

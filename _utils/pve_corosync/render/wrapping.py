@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 WIDTH = 80
 _CURRENT_WIDTH = contextvars.ContextVar("width", default=WIDTH)
-#: matches the short commands that must stay on one line, even inside text from a node or an older release.
+#: matches the short commands that must stay on one line, even inside text from a node.
 _COMMAND = re.compile(
     r"pillar='[^']*'|systemctl \w+ \S+|salt (?:-L )?\S+ \w+\.\w+(?: SHA256:\S+)?"
     r"|pvesr \w+ \S+ --\w+(?: 1\b)?"

@@ -14,7 +14,7 @@ def ask_ssh_ports(run: Run, source: str, target: str, address: str) -> dict[str,
     """Ask the node ``source`` which ports its SSH would use to reach the node ``target``.
 
     :returns: ``{"port": the port for address, "current": the port for the address in use now}``. Both are 22
-        if the node gives no valid answer, as with an older release.
+        if the node gives no valid answer.
     """
     call = {"target": target, "address": address}
     returned = run.ask([source], "pvesr.find_ssh_ports", call, WAIT_S)[0]

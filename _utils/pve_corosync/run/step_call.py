@@ -116,10 +116,7 @@ class StepCall:
         return have_all_begun and is_hopeless()
 
     def _give_up(self) -> None:
-        """Tell the nodes that still run the step to end it.
-
-        A node with an earlier release cannot do that, and runs the step until its deadline.
-        """
+        """Tell the nodes that still run the step to end it. One that misses this runs until its deadline."""
 
         def handle_outcome(name: str, event: dict) -> None:
             if decode_outcome(event.get("return")):

@@ -13,7 +13,7 @@ from typing import Literal, TypedDict
 from pve_corosync.tools import tasks
 
 #: the kinds of transfer. ``receive`` is a ``pvesm import``: for a replication job, or else for a migration.
-#: Without a volume, it is the QEMU that receives a live migration: masters of 0.15.0 accept no further kind.
+#: Without a volume, it is the QEMU that receives a live migration.
 Kind = Literal["send", "receive", "migration", "backup"]
 #: the ports at which an ``insecure`` migration arrives.
 MIGRATION_PORTS = range(60000, 60051)

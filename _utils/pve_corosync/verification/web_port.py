@@ -24,8 +24,8 @@ def check_handshakes(cluster: Cluster, handshakes: Errors, logins: Errors) -> li
 
     If SSH gets no answer either, the network may be down, and the report on SSH is enough.
 
-    :param handshakes: The results of ``pve_certs.try_web_port``. A node without one is not judged: it has an
-        earlier release, or its pveproxy does not run.
+    :param handshakes: The results of ``pve_certs.try_web_port``. A node without one is not judged: its
+        pveproxy does not run.
     :param logins: The results of the test of SSH at the same addresses.
     """
     addresses = cluster.layout.primary_addresses

@@ -186,7 +186,7 @@ def test_the_journal_has_the_pings_for_which_a_step_was_given_up():
         assert all(pair["is_failing"] and pair["lost"] > pair["lost_before"] for pair in check["pings"])
 
 
-def test_a_node_with_an_earlier_release_waits_for_the_deadline_and_the_run_goes_on():
+def test_a_node_that_misses_the_call_to_give_up_waits_for_the_deadline_and_the_run_goes_on():
     with open_outage() as world:
         world.nodes.returns[GIVE_UP, "pve2"] = f"'{GIVE_UP}' is not available."
         fault = break_substitute(world, "loss")
@@ -195,7 +195,7 @@ def test_a_node_with_an_earlier_release_waits_for_the_deadline_and_the_run_goes_
         assert fault.stalled_s >= world.steps[0]["deadline_s"] and world.called.count(GIVE_UP) == 1
 
 
-def test_after_the_wait_for_an_earlier_release_the_next_layout_is_chosen_from_new_facts():
+def test_after_the_wait_for_such_a_node_the_next_layout_is_chosen_from_new_facts():
     """By the facts from before that wait, the run would choose the spare network, which is down by then."""
 
     def lose_spare_and_repair_ring(name, **call):

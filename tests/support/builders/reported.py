@@ -6,6 +6,7 @@ from pve_corosync import conf
 from pve_corosync.pillar.config import load_config
 
 from tests.support.builders.rules_world import facts
+from tests.support.simulator.simulation import name_underlays
 
 CASES = pathlib.Path(__file__).parents[2] / "captures" / "cases"
 
@@ -27,6 +28,7 @@ def world(content, cards):
         seen[name]["addresses"] = {"lo": ["127.0.0.1/8"]} | {
             card: [row] if isinstance(row, str) else row for card, row in cards[name].items()
         }
+        seen[name]["underlays"] = name_underlays(cards[name])
         seen[name]["names"] = {node: [first(cards[node])] for node in nodes}
         for node, row in seen[name]["pmxcfs"]["members"]["nodelist"].items():
             row["ip"] = first(cards[node])

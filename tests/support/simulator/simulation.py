@@ -653,6 +653,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
                 "votes": {self.daemons[n].nodeid: me.votes.get(n, 0) for n in group},
             },
             "addresses": self.addresses(name),
+            "underlays": name_underlays(self.addresses(name)),
             **({"missing_addresses": missing} if missing else {}),
             "flaps": {peer: counts for peer, counts in flaps.items() if counts and quorate},
             "bursts": {
@@ -672,6 +673,12 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
             "disk_folder": "/etc/corosync" if me.full else "",
             "problems": [],
         }
+
+
+def name_underlays(interfaces):
+    """What a node reports below its interfaces, if VLANs and tunnels have their usual names."""
+    vlans = {name: name.rpartition(".")[0] for name in interfaces if "." in name}
+    return vlans | {name: "" for name in interfaces if name.startswith(("wg", "tailscale", "zt", "tun"))}
 
 
 def next_boot(name, addresses, lost=()):

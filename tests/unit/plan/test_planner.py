@@ -409,7 +409,7 @@ def test_one_step_levels_all(spoil):
 def test_a_version_that_cannot_be_raised(degraded):
     sim = simulation.Sim(NOMINAL, TWO, version=2**64 - 3)
     plan = plan_to(degraded, sim)
-    assert plan.steps == [] and codes(plan) & {"version-no-room", "version-exhausted"}
+    assert plan.steps == [] and "version-exhausted" in codes(plan)
 
 
 BLOCK = "  interface {\n    linknumber: 0\n  }\n"

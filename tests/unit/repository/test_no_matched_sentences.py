@@ -1,8 +1,8 @@
 """No decision depends on a sentence: rewording a message must never change what the code does.
 
 Sentences are matched only by the parsers of other programs' output, and for the stored signature of a
-layout record. The colours of a terminal are a highlighter over finished lines; the last test keeps its phrases in
-step with the messages.
+layout record. The colours of a terminal are a highlighter over finished lines; the last test keeps its
+phrases in step with the messages.
 """
 
 import ast

@@ -539,8 +539,7 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
 def record_pings(cluster: Cluster, answers: Mapping[str, Any]) -> Cluster:
     """Return the cluster with the results of further pings added to the nodes' facts.
 
-    :param answers: ``{node: what corosync.ping returned}``. An error, such as that of an older release, is
-        ignored.
+    :param answers: ``{node: what corosync.ping returned}``. An error is ignored.
     """
     nodes = []
     for name, answer in answers.items():

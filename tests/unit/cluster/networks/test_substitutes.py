@@ -46,7 +46,7 @@ INTERFACES = [
 ]
 
 
-def forecast(links, spares, is_old=False):
+def forecast(links, spares):
     """Return the generated pillar and the forecast. Each network is named like its interface."""
     networks = {name: f"10.{number}.0.{{}}" for number, name in enumerate([*links, *spares])}
     with mock.patch.dict(simulation.NETS, networks, clear=True):
@@ -56,29 +56,28 @@ def forecast(links, spares, is_old=False):
     text = json.dumps(INTERFACES)
     for facts in observed["nodes"].values():
         facts |= {"gateway": "vmbr0", "cards": corosync.ip_cards(text)}
-        facts |= {} if is_old else {"underlays": corosync.find_underlays(text)}
+        facts |= {"underlays": corosync.find_underlays(text)}
     pillar = pillar_generator.adopt(observed["nodes"], "pve*")[0]
     return pillar, verdict.verdict(as_cluster(observed), load_config(pillar).layouts, "nominal")["next"]
 
 
 @pytest.mark.parametrize(
-    ("link", "spare", "is_old"),
+    ("link", "spare"),
     [
-        ("vmbr0", "tailscale0", False),
-        ("vmbr0", "tailscale0", True),
-        ("vmbr0", "mesh", False),
-        ("vmbr0", "vmbr0.10", True),
-        ("vmbr0", "vlan20", False),
-        ("nic1", "overlay", False),
-        ("vmbr0", "vmbr3", False),
-        ("vmbr0", "vmbr3.5", False),
-        ("vmbr0", "vnet", False),
-        ("vmbr0", "tunnels", False),
-        ("nic1", "evpn", False),
+        ("vmbr0", "tailscale0"),
+        ("vmbr0", "mesh"),
+        ("vmbr0", "vmbr0.10"),
+        ("vmbr0", "vlan20"),
+        ("nic1", "overlay"),
+        ("vmbr0", "vmbr3"),
+        ("vmbr0", "vmbr3.5"),
+        ("vmbr0", "vnet"),
+        ("vmbr0", "tunnels"),
+        ("nic1", "evpn"),
     ],
 )
-def test_no_failover_is_promised_onto_what_runs_over_the_failed_network(link, spare, is_old):
-    pillar, outage = forecast([link], [spare], is_old)
+def test_no_failover_is_promised_onto_what_runs_over_the_failed_network(link, spare):
+    pillar, outage = forecast([link], [spare])
     assert [*pillar["layouts"]] == ["nominal"] and (outage["ok"], outage["layout"]) == (None, "")
 
 
