@@ -243,15 +243,18 @@ def measure_bridges(count):
         return measure_facts(node)
 
 
-def measure_silent_ssh(count, wait=2):
+def measure_silent_ssh(count, wait=5):
     """Return after how many of SSH's timeouts a node has tested its logins to so many silent peers."""
+    times = []
+
+    def log_in(_peer):
+        times.append(time.monotonic())
+        time.sleep(wait)
+
     with open_node() as node:
-        nodes = {f"pve{n}": {"id": n, "online": 1, "ip": f"127.0.0.{n}"} for n in range(1, count + 1)}
-        node.file("etc/pve/.members", json.dumps({"nodename": "pve1", "version": 3, "nodelist": nodes}))
         node.tool("pvesr", "exit 0")
-        node.tool("ssh", f'date +%s.%N >>"$WORLD/logins"; sleep {wait}; exit 255')
-        node.salt["corosync.exit_facts"]({name: row["ip"] for name, row in nodes.items()})
-        times = [float(line) for line in (node.bin.parent / "logins").read_text().split()]
+        node.salt["pvesr.probe"] = log_in
+        node.salt["corosync.exit_facts"]({f"pve{n}": f"127.0.0.{n}" for n in range(1, count + 1)})
     assert len(times) == count - 1
     return 1 + (max(times) - min(times)) / wait
 
