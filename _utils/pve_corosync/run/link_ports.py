@@ -54,7 +54,7 @@ def close_ports(run: Run, nodes: Sequence[str]) -> bool:
     for name, error in failures.items():
         run.add_findings(found("firewall-missing", "failed", nodes=[name], words={"error": error}))
     if closed := [name for name, answer in answers.items() if answer["changed"]]:
-        run.note_act(run.add_row(format_message("ports-closed"), closed, {}, begun, number="-"))
+        run.note_act(run.add_row(format_message("ports-closed"), closed, {}, begun))
     return bool(closed)
 
 
