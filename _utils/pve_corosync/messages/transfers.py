@@ -47,7 +47,6 @@ guests-not-started | {guests:guest|guests} {guests:and} on {node} {guests:is|are
 migration-on-old-network | the migration of guest {guest} from {node} still uses {networks:and}
     -> keep {networks:and} up until it has ended; on {node}: pvenode task status '{task}'
 migration-on-old-network/unknown | the migration of guest {guest} from {node} is running, and may still use {networks:and}
-tasks-at-restart | these tasks were running, and may have failed: {tasks}
 
 # a job between two tries
 replication-waiting | job {job} on {node} waits for its next try {when}

@@ -28,7 +28,13 @@ def test_a_cluster_that_can_fail_over_passes():
     report, wrong = probe(backend)
     assert (report["result"], report["retcode"], wrong) == ("done", 0, [])
     functions = [call[0] for call in backend.calls]
-    assert functions == ["pve_probe.links", "corosync.stage", "pve_certs.try_web_port", "corosync.finish"]
+    assert functions == [
+        "pve_probe.links",
+        "corosync.stage",
+        "pve_certs.try_web_port",
+        "pve_node.rehearse_address",
+        "corosync.finish",
+    ]
     assert not backend.locks and backend.rehearsed == dict.fromkeys(NODES, {"layout": "degraded", "ok": True})
     assert backend.calls[1][2]["steps"] and not any(backend.ready.values())
 
