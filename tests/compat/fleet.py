@@ -69,7 +69,7 @@ def main(folder, release, can_sync):
     }
     runner.__context__, runner.__salt__ = {}, {}
     spec.loader.exec_module(runner)
-    report = runner.failover("degraded", progress=False)
+    report = runner.failover("degraded")
     report["quorate"] = [cluster.lab.quorate(name) for name in sorted(names)]
     (members,) = cluster.begin("pve1", [("pmxcfs.members", {})])()
     report["published"] = {name: row["ip"] for name, row in members["return"]["nodelist"].items()}
