@@ -44,7 +44,7 @@ def update_certs(run: Phase, force: bool | None = None, services: bool = True) -
     outcomes = _update_nodes(run, updates)
     bad |= {node: "" for node in updates if node not in outcomes}
     replaced = sorted(node for node in outcomes if updates[node])
-    shown = [node for node in replaced if certificates.is_shown(facts[node])]
+    shown = sorted(node for node, row in facts.items() if node in replaced and certificates.is_shown(row))
     restored = [node for node in shown if outcomes[node]["restored"]]
     renewed = [node for node in shown if node not in restored]
     run.report["fingerprints"] = {"new": renewed, "restored": restored}

@@ -20,7 +20,7 @@ def type_on(site, name, command):
     assert (program, local) == ("salt-call", "--local"), command
     options = dict(word.split("=") for word in words if "=" in word)
     options = {key: True if value == "True" else value for key, value in options.items()}
-    if function == "corosync.apply":
+    if function in ("corosync.apply", "corosync.failover", "corosync.failback"):
         options["patience"] = 0  # nobody types on the next console meanwhile
     site.backend.sleep(1)  # a run on a node is named by its second
     minion = Minion(site.backend, name, site.pillar, is_local=True)
@@ -45,7 +45,7 @@ def test_a_console_sees_a_network_without_a_link_and_moves_its_traffic(down):
         everywhere = format_message("down", networks=[down], nodes=[format_message("all-nodes")])
         assert everywhere in ask_status(site, "pve2")["text"]
         report = type_on(site, "pve2", PLAIN)
-        assert report["result"] == "reached" and f" {report['layout']} " in command
+        assert report["result"] == "reached" and report["layout"] in command.split()
         assert is_working(site) and site.links() == ["ring0", "ring1"]
         site.sim.dead = set()
         assert type_on(site, "pve1", PLAIN)["result"] == "already", "a repeat does not fail back"
@@ -118,7 +118,7 @@ def test_a_node_that_missed_a_swap_of_the_links_is_sent_to_take_the_newer_file()
 def test_a_console_does_not_add_a_link_on_a_network_that_is_down():
     with build_site(DESIGNS["recommended"]) as site:
         site.sim.dead = {"ring0", "ring1", "lan"}
-        command = PLAIN.replace("apply", "apply avoid-ring0+ring1-via-lan")
+        command = f"{PLAIN} avoid-ring0+ring1-via-lan"
         report = type_on(site, "pve1", command)
         assert (report["result"], report["findings"][0]["code"]) == ("refused", "substitute-down")
         assert type_on(site, "pve1", f"{command} force=substitute-down")["result"] == "waiting"

@@ -105,7 +105,7 @@ def test_an_unreachable_node_that_a_link_reaches_shows_a_network_failure():
     verdict = judge(world, THREE)
     assert verdict["kind"] == "dead-link"
     assert format_message("down", networks=["vrack"], nodes=["pve1", "pve3"]) in verdict["text"]
-    assert verdict["on"] == ["pve3"] and "corosync.apply degraded" in verdict["command"]
+    assert verdict["on"] == ["pve3"] and "corosync.failover degraded" in verdict["command"]
 
 
 def test_one_offline_node_of_two_is_reported():

@@ -89,7 +89,7 @@ def test_a_run_of_only_the_links_advises_a_command_that_moves_the_names(guide):
     *_, report = (guide.type(f"{APPLY} degraded degraded=True names=False", name) for name in guide.nodes)
     assert report["result"] == "reached" and guide.traffic()["names"] == "private"
     (item,) = [item for item in report["findings"] if item["code"] == "alone-to-follow"]
-    command = item["remedy"][item["remedy"].index(APPLY) :]
+    command = item["remedy"][item["remedy"].index(DEGRADED) :]
     preview = guide.type(f"{command} test=True", "pve1")
     assert preview["result"] == "test" and guide.traffic()["names"] == "private"
     assert format_message("published/test", nodes=["pve1"]) in " ".join(

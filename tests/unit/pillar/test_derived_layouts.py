@@ -16,7 +16,7 @@ def test_one_command_on_every_console_leads_to_a_derived_layout_that_lasts(desig
         before = site.state()
         site.sim.dead = set(site.design.links)
         command = site.world.ask_status("pve1")["command"]
-        assert f"corosync.apply {layout}" in command
+        assert f"corosync.failover {layout}" in command
         for name in site.nodes:
             site.type(command, name)
         assert site.has_quorum()
