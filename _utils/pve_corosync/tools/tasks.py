@@ -59,12 +59,6 @@ def read_node_and_type(upid: str) -> tuple[str, str]:
     return (fields[1], fields[5]) if len(fields) > 5 else ("", "")
 
 
-def read_guest(upid: str) -> str:
-    """Return the VMID in a task's id; "" if the task does not work on one guest."""
-    fields = upid.split(":")
-    return fields[6] if len(fields) > 6 and fields[6].isdigit() else ""
-
-
 def is_work(upid: str) -> bool:
     """Return whether a reboot or a restart of pve-cluster may harm a task."""
     return read_node_and_type(upid)[1] not in CONSOLES
