@@ -36,7 +36,7 @@ class Removal(MasterChange):
 
     def __init__(self, cli: SaltCli, target: str, test: bool, force: list[str]):
         if unknown := check_force(force):
-            raise RunError(*unknown)
+            raise RunError(unknown)
         super().__init__(cli, target, test)
         self.force = force
 
@@ -83,7 +83,7 @@ class Removal(MasterChange):
         :returns: The minions of the clusters from which the strict ping settings must be removed first.
         """
         timed: list[str] = []
-        links: list[Finding] = []
+        staying: list[Finding] = []
         names = set()
         for config, cluster in list_clusters((answer["pillar"] for answer in answers.values()), answers):
             name = cluster.layout.cluster_name
@@ -100,16 +100,16 @@ class Removal(MasterChange):
                 minions = {cluster.get_minion(node) for node in cluster.answered}
                 _require_no_edit(cluster, [node for node in survey if node.minion in minions])
                 timed += sorted(minions)
-            links += self._check_ports(cluster)
+            staying += self._check_ports(cluster)
         for minion, answer in answers.items():
             if not answer["pillar"] and Node(minion, answer["facts"]).slow_links:
                 raise RunError(found("setup-in-use", "timers", minion=minion))
         managed = {row["cluster"] for row in self.cli.run("corosync.about")["nodes"].values()}
         if others := sorted(managed - names):
             raise RunError(found("setup-in-use", "others", clusters=others))
-        if refusals := errors(links):
+        if refusals := errors(staying):
             raise RunError(refusals)
-        self.findings += links
+        self.findings += staying
         return timed
 
     def _check_ports(self, cluster: Cluster) -> Iterator[Finding]:

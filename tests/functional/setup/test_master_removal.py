@@ -97,6 +97,14 @@ def test_the_removal_is_refused_beside_a_public_link_that_only_our_rules_protect
     assert list_staying_links(master.type("remove", force=error["code"])) == [number]
 
 
+def test_a_later_cluster_does_not_hide_the_public_link_of_an_earlier_one(master):
+    master.facts = observe_cluster("prod", [1, 2], TWO_LINKS) | observe_cluster("test", [3, 4], {0: "vrack"})
+    master.type(protect=False)
+    for facts in master.facts.values():
+        facts["manages_firewall"] = True
+    assert master.refuse("remove")["code"] == "setup-link-stays"
+
+
 def test_the_removal_goes_on_once_the_public_link_is_gone(master):
     install_rules(master, {0: "vrack"})
     assert list_staying_links(master.type("remove")) == []

@@ -5,6 +5,7 @@ from pve_corosync.run.run import Run
 
 from tests.support.incidents.world import open_plain_world
 from tests.support.simulator.firewall_scenes import THREE, apply_state, edit_by_hand, is_settled
+from tests.support.simulator.member_site import MemberSite
 from tests.support.simulator.simulated_firewall import FIREWALL_ON, FirewallPrograms
 
 #: another customer of the hoster, in the nodes' public subnet.
@@ -122,6 +123,17 @@ def test_a_node_that_was_off_closes_its_ports_when_it_rejoins(world):
     world.boot("pve3")
     assert list_open(world) == ["pve3"]
     world.follow(world.ask_status()["command"])
+    assert list_open(world) == [] and world.sim.partitions() == [[*THREE]]
+
+
+@pytest.mark.slow
+def test_a_rebuild_closes_the_ports_of_the_reinstalled_node(design_world):
+    world = design_world("guide/3/generated")
+    world.nodes.cluster_fw, world.sim.exposed = None, frozenset({"public"})
+    site = MemberSite(world)
+    site.reinstall("pve3")
+    assert list_open(world) == ["pve3"]
+    site.succeed("salt-run corosync.rebuild pve3")
     assert list_open(world) == [] and world.sim.partitions() == [[*THREE]]
 
 
