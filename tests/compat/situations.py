@@ -355,8 +355,6 @@ class Cluster:
             },
             "layout": "nominal",
         }
-        for node in lab.nodes:
-            self._program(node, "nft", "exit 0")
         self.trees = dict(trees)
         self.servers = {node: JobServer(node, partial(self._load_functions, node)) for node in lab.nodes}
 
