@@ -48,7 +48,8 @@ class JobServer:
             try:
                 event = {"return": functions[function](**arguments), "retcode": 0, "success": True}
             except Exception as error:
-                event = {"return": str(error), "retcode": 1, "success": False}
+                text = str(error) if function in functions else f"'{function}' is not available."
+                event = {"return": text, "retcode": 1, "success": False}
             events.append(event | {"id": self.minion})
         caller.sendall(json.dumps(events, default=str).encode())
         caller.shutdown(socket.SHUT_WR)

@@ -355,6 +355,8 @@ class Cluster:
             },
             "layout": "nominal",
         }
+        for node in lab.nodes:
+            (folder / node / "root/etc/systemd/system").mkdir(parents=True, exist_ok=True)
         self.trees = dict(trees)
         self.servers = {node: JobServer(node, partial(self._load_functions, node)) for node in lab.nodes}
 

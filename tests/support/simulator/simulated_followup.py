@@ -136,7 +136,7 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
         if force is None:
             keep = certificates.is_kept_by_pillar(self.get_pillar())
             force = certificates.needs_renewal(self.pve_certs_facts(name), address, keep)
-        earlier = self.certified_earlier.setdefault(name, [])
+        earlier = self.certified_earlier[name] = [*self.certified_earlier.get(name, ())]
         restored = force and before != address and address in earlier
         earlier += [before] * (before not in earlier)
         self.certified[name] = address if force else before
