@@ -5,20 +5,18 @@ The entries are removed after the name has moved back and pve-firewall was reloa
 gap. They are also added while the firewall is off, because somebody may turn it on before the failback.
 
 Another program, such as a playbook, may rewrite cluster.fw meanwhile. So each node notes the move
-(:data:`NOTED_MOVE`), and can write the entries again.
+(:mod:`.noted_move`), and can write the entries again.
 """
 
 from __future__ import annotations
 
-import contextlib
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import commands, conf
-from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.node import (
     cluster_file,
@@ -26,7 +24,7 @@ from pve_corosync.node import (
     files,
     firewall_files,
     last_pillar,
-    stored_records,
+    noted_move,
     subprocesses,
 )
 from pve_corosync.tools import firewall, firewall_access, hosts, pve
@@ -39,13 +37,6 @@ WRITE_TIMEOUT = 15.0
 #: the timeout in seconds for a write to cluster.fw while the firewall is off or accepts all input. It is
 #: shorter, because access does not depend on the write then, and the failover goes on without it.
 OPTIONAL_WRITE_TIMEOUT = 5.0
-#: the note on the move that needs the entries: the names' addresses before and after it, and the subnet that
-#: this node's name has left.
-NOTED_MOVE = f"{files.STATE_DIR}/moved-names.json"
-_MOVE_SCHEMA = {
-    "origin! target!": {response_schemas.text: response_schemas.text},
-    "subnet!": response_schemas.maybe(response_schemas.text),
-}
 
 log = logging.getLogger(__name__)
 
@@ -84,7 +75,7 @@ class AccessPlan:
 
     def apply(self) -> None:
         """Write the entries that cluster.fw must have before the node names move."""
-        _note_move(self.new, self.is_first)
+        noted_move.save(self.new, self.is_first)
         if not self.move:
             return
         if self.is_filtering:
@@ -101,50 +92,10 @@ class AccessPlan:
         return keep(data, self.new) if self.new else data
 
 
-def _note_move(move: firewall_access.NameMove | None, is_first: bool) -> None:
-    """Note the move that needs the entries. A second failover keeps the origin of the first one."""
-    path = files.path(NOTED_MOVE)
-    with contextlib.suppress(OSError):  # a full disk must not stop a failover
-        if is_first:
-            files.remove(path)
-        if move and is_first:
-            files.write_json(path, {"origin": move.current, "subnet": move.subnet, "target": move.wanted})
-        elif move and (note := stored_records.read(path, _MOVE_SCHEMA)):
-            files.write_json(path, note | {"target": move.wanted})
-
-
-def _recall_move(published: Mapping[str, str | None]) -> firewall_access.NameMove | None:
-    """Return the noted move of the names that are at its target now; None unless this node's name is."""
-    note = None
-    with contextlib.suppress(OSError):  # a failing disk must not stop a failover either
-        note = stored_records.read(files.path(NOTED_MOVE), _MOVE_SCHEMA)
-    if not note:
-        return None
-    origin, node = note["origin"], files.host()
-    moving = {name: at for name, at in note["target"].items() if origin.get(name, at) != at}
-    away = {name: at for name, at in moving.items() if published.get(name) == at}
-    return firewall_access.NameMove(node, origin, away, note["subnet"]) if node in away else None
-
-
-def _restore(data: bytes, published: Mapping[str, str | None]) -> bytes:
-    """Return cluster.fw as it would be if no other program had deleted this node's entries."""
-    move = _recall_move(published)
-    return firewall_access.restore(data, move) if move else data
-
-
-def lacks_entries(data: bytes, published: Mapping[str, str | None]) -> bool:
-    """Return whether the firewall filters without the entries that this node's moved name needs.
-
-    :param data: The content of cluster.fw.
-    :param published: ``{node: address}`` from ``.members``.
-    """
-    return firewall_access.is_filtering(data) and _restore(data, published) != data
-
-
 def restore_entries() -> bool:
     """Write the entries again that another program has deleted; return whether this node has done that."""
     published = _read_state()[1]
-    return firewall_files.edit_cluster_fw(lambda data: _restore(data, published), WRITE_TIMEOUT)
+    return firewall_files.edit_cluster_fw(lambda data: noted_move.restore(data, published), WRITE_TIMEOUT)
 
 
 def _keep_for_all(data: bytes, move: firewall_access.NameMove) -> bytes:
@@ -168,8 +119,8 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
     """
     node = files.host()
     present, published = _read_state()
-    data = _restore(present, published)
-    lost = _recall_move(published) if data != present else None
+    data = noted_move.restore(present, published)
+    lost = noted_move.recall(published) if data != present else None
     current = {name: address for name, address in published.items() if address}
     end = firewall_access.find_end(data, node)
     if node not in current or (current[node] == wanted[node] and not end):
@@ -283,7 +234,7 @@ def list_expired_nodes(pillar: Any = None) -> list[str]:
     """
     node = files.host()
     data, published = _read_state()
-    data = _restore(data, published)
+    data = noted_move.restore(data, published)
     current = published.get(node)
     needing = {name for nodes in firewall_access.read_entries(data).values() for name in nodes}
     if not current or not needing:
@@ -311,7 +262,8 @@ def release_expired_entries(pillar: Any = None) -> None:
         release_entries(expired)
     data, published = _read_state()
     if firewall_access.read_entries(data) and all(published.values()) and (config := _parse_config(pillar)):
-        known = [at for row in (published, *config.networks.values()) for at in row.values() if at]
+        known = [at for row in config.networks.values() for at in row.values()]
+        known += filter(None, published.values())
         firewall_files.edit_cluster_fw(lambda old: firewall_access.drop_strangers(old, known), WRITE_TIMEOUT)
 
 
@@ -321,7 +273,7 @@ def release_entries(nodes: list[str]) -> None:
     Each entry's comment lists the nodes that need it. An entry that no node needs is deleted.
     """
     if files.host() in nodes:
-        files.remove(files.path(NOTED_MOVE))
+        files.remove(files.path(noted_move.FILE))
     firewall_files.edit_cluster_fw(lambda data: firewall_access.release(data, nodes), WRITE_TIMEOUT)
 
 

@@ -7,8 +7,7 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import files, firewall_files, own_table, subprocesses
-from pve_corosync.node.firewall_access import lacks_entries
+from pve_corosync.node import files, firewall_files, noted_move, own_table, subprocesses
 from pve_corosync.pillar import link_options
 from pve_corosync.tools import firewall, firewall_access, firewall_additions, firewall_effect, firewall_table
 from pve_corosync.tools.firewall_additions import Rules
@@ -40,7 +39,7 @@ def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
         report["restrictions"] = restrictions
     if in_effect and (peers := firewall_effect.list_pve_peers(cluster_fw)) is not None:
         report["pve_firewall_peers"] = peers
-    if lacks_entries(in_effect, node.published):
+    if noted_move.lacks_entries(in_effect, node.published):
         report["lacks_access_entries"] = True
     for_ports = b"" if host and host["nftables"] else in_effect
     table = firewall_additions.read_table(firewall_table.listed(listing))

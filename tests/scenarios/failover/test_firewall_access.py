@@ -10,7 +10,7 @@ import re
 
 import pytest
 from pve_corosync.cluster.facts import CLUSTER_FW
-from pve_corosync.node.firewall_access import NOTED_MOVE
+from pve_corosync.node import noted_move
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.name_phase import describe_data_move
@@ -412,7 +412,7 @@ def test_the_entries_return_after_a_playbook_has_rewritten_the_file(build, playb
     site.world.settle()
     site.world.nodes.sleep(900)
     assert site.run("failback")["retcode"] == 0 and site.without_rules == playbook
-    assert not [daemon for daemon in site.sim.daemons.values() if NOTED_MOVE in daemon.disk]
+    assert not [daemon for daemon in site.sim.daemons.values() if noted_move.FILE in daemon.disk]
 
 
 def test_the_entries_of_a_lasting_move_return_too(build):
@@ -453,7 +453,7 @@ def test_a_failback_after_a_playbook_leaves_no_entry(build):
 def forget_move(site):
     """The names were moved by a release that did not note the move."""
     for daemon in site.sim.daemons.values():
-        daemon.disk = {path: data for path, data in daemon.disk.items() if path != NOTED_MOVE}
+        daemon.disk = {path: data for path, data in daemon.disk.items() if path != noted_move.FILE}
 
 
 def test_status_names_the_subnet_if_the_entries_of_an_earlier_release_are_lost(build):

@@ -28,7 +28,7 @@ from pve_corosync.commands import Console
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
-from pve_corosync.node import data_network, files, firewall_access, link_block, ping, runs
+from pve_corosync.node import data_network, files, firewall_access, link_block, noted_move, ping, runs
 from pve_corosync.node.trial import TRIAL_S
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
@@ -259,9 +259,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             facts["datacenter"] = datacenter.settings(text)
             facts["replaced"] = datacenter.list_replaced_subnets(text, record)
             facts["replaced_for"] = datacenter.map_replaced_subnets(text, record)
-            if firewall_access.NOTED_MOVE in self.sim.daemons[name].disk:
+            if noted_move.FILE in self.sim.daemons[name].disk:
                 seen = (texts.get(CLUSTER_FW) or "").encode("latin-1"), self.published()
-                facts["lacks_access_entries"] = self.run_on_node(name, firewall_access.lacks_entries, *seen)
+                facts["lacks_access_entries"] = self.run_on_node(name, noted_move.lacks_entries, *seen)
             facts["open_subnet"] = self.find_open_subnet(name)
         if name in self.sim.daemons:
             facts |= self.sim.report_firewall(name)
