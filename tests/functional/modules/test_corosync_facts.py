@@ -398,6 +398,7 @@ def real_check(node, text):
 def test_check_takes_a_good_file(node):
     assert real_check(node, conf(6, {0: VRACK, 2: PUBLIC})) == {
         "ok": True,
+        "success": True,
         "text": "",
         "rc": 0,
         "warnings": [],
@@ -416,7 +417,7 @@ def test_check_takes_a_good_file(node):
 @pytest.mark.parametrize("to_stderr", ["", "logging {\n  to_stderr: no\n}\n"])
 def test_check_tells_why_not(node, change, words, to_stderr):
     told = real_check(node, conf(6, {0: VRACK, 2: PUBLIC}).replace(*change) + to_stderr)
-    assert told["ok"] is False
+    assert told["ok"] is told["success"] is False
     assert words in told["text"], told
     assert "/tmp" not in told["text"]
 
