@@ -121,7 +121,7 @@ def test_an_interrupted_failback_to_a_sound_network_is_left_as_it_is():
         assert run(world, FAILBACK)["retcode"] == 0 and not world.nodes.guards
 
 
-@pytest.mark.parametrize("changes", [3, 5, 9], ids=["links", "names", "last step"])
+@pytest.mark.parametrize("changes", [3, 5, 7], ids=["links", "names", "last step"])
 def test_a_master_takes_the_names_back_itself(changes):
     with open_site() as world:
         prepare(world, "master")
@@ -180,7 +180,7 @@ def test_the_guard_can_be_turned_off(option):
 
 def interrupt_after_last_step(world):
     prepare(world, "master")
-    Relapse(world, 9, "cut", network="unused", end=Interrupted)
+    Relapse(world, 7, "cut", network="unused", end=Interrupted)
     run(world, FAILBACK)
     world.nodes.sleep(8)
 
@@ -302,7 +302,7 @@ def test_no_highstate_tries_the_last_step_after_the_guards_have_fired():
         assert "network-relapsed" in list_codes(run(world, "salt-run corosync.plan"))
 
 
-@pytest.mark.parametrize("changes", [1, 9], ids=["links", "last step"])
+@pytest.mark.parametrize("changes", [1, 7], ids=["links", "last step"])
 def test_the_steps_of_a_rollback_are_shown_as_such(changes):
     with open_site() as world, contextlib.redirect_stderr(io.StringIO()) as screen:
         prepare(world, "master")

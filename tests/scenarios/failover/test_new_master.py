@@ -9,7 +9,7 @@ from tests.support.simulator.relapse import Relapse
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("changes", [1, 3, 6, 8])
+@pytest.mark.parametrize("changes", [1, 3, 5, 6])
 def test_status_leads_a_new_master_through_an_interrupted_failover(changes):
     with open_site() as world:
         world.sim.dead.add("private")

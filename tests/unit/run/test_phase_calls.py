@@ -82,7 +82,8 @@ def test_a_node_that_keeps_its_certificate_still_reloads_its_services(backend):
 def test_a_reload_that_failed_with_the_renewal_is_repeated_and_reported(backend):
     backend.returns["corosync.refresh_services", "pve2"] = "pvestatd is masked"
     report = make_run(backend).run_all()
-    assert [row["phase"] for row in report["phases"] if row["retcode"]] == ["certificates", "services"]
+    failed = [row["phase"] for row in report["phases"] if row["retcode"]]
+    assert failed == ["certificates", "services", "exit checklist"]
     assert ("gather", THREE) in list_calls(backend)
 
 
