@@ -2,7 +2,6 @@ import base64
 import pathlib
 
 import pytest
-from pve_corosync.node import files
 from pve_corosync.tools import ssh
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -162,7 +161,8 @@ def test_a_key_is_dropped_by_its_fingerprint_and_nothing_else_is_touched(keyed):
     assert keyed.authorized.read_text() == AUTHORIZED.replace(f"{OLD} root@pve2\n", "")
     assert keyed.known.read_text() == KNOWN.replace(f"pve2,10.66.0.2 {OLD}\n", "")
     assert keyed.salt["pvecm.drop_key"](fingerprint(OLD)) == {"dropped": []}
-    assert [files.read_text(path) for path in files.backups("authorized_keys")] == [AUTHORIZED]
+    backups = sorted((keyed.pve.parents[1] / "var/lib/pve-corosync/backups").iterdir())
+    assert [path.read_text() for path in backups] == [AUTHORIZED, KNOWN]
 
 
 def test_where_pmxcfs_is_not_mounted_nothing_is_dropped_and_said_so(keyed):
