@@ -101,10 +101,9 @@ class ReplicaChecks(NodeChecks):
             return Check(subject, format_message("ready-replication-none"))
         if failed := [job.name for job in self.jobs if job.failed or job.age_s is None]:
             return self._fail(subject, "reboot-replication", jobs=failed)
-        late = [job for job in self.jobs if job.due not in (ON_SCHEDULE, DUE)]
+        late = [job for job in self.jobs if job.due == OVERDUE]
         oldest = max(late or self.jobs, key=lambda job: job.age_s or 0)
         age = lasting(oldest.age_s or 0)
         if late:
-            variant = "unknown" if oldest.due is None else "old"
-            return self._fail(subject, "reboot-replication", variant, {"age": age}, jobs=[oldest.name])
+            return self._fail(subject, "reboot-replication", "old", {"age": age}, jobs=[oldest.name])
         return Check(subject, format_message("ready-replication", job=oldest.name, age=age))

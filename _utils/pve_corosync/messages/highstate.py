@@ -25,10 +25,6 @@ auto-failback/refused | The pillar has failback: auto, but the failback is refus
 edit/pending | The failover's layout does not match the pillar yet. The next highstate updates it, unless a check refuses that.
 edit/waits | The pillar differs from the layout that the cluster had before the failover. The difference depends on {networks:and}, so it waits for the failback.
 edit/refused | The failover's layout does not match the pillar, and cannot be updated yet: {why:;}
-job-cache/absent | The minion has no cached jobs.
-job-cache/kept | {path} is kept, because the minion's configuration has cache_jobs or cannot be read. Salt never prunes it.
-job-cache/running | {path} is being deleted in the background.
-job-cache/test | {path} would be deleted in the background, unless your own configuration has cache_jobs.
 rebuild-request/unfinished | {node} has joined, but the master has not finished within {seconds:g} s.
 rebuild-request/resume | To resume, type on the master:
 """

@@ -40,7 +40,6 @@ reboot-quorum/none | no node has quorum: no guest would start on {node} after th
 reboot-replication | replication of {jobs} failed or never ran: if {node} does not come back, its replica is old
     -> salt {minion} pvesr.run {jobs[0]}
 reboot-replication/old | job {jobs[0]} is due and has not run. If {node} does not come back, its replica is {age} old
-reboot-replication/unknown | the replica of {jobs[0]} is {age} old; whether its schedule allows that is not known
 reboot-unread/ceph | not known whether Ceph can do without {node}: {error}
     -> check its monitors and its manager, on {node}: ceph status
 reboot-ceph | Ceph cannot do without {node} now: {refusals:;}

@@ -233,7 +233,6 @@ def test_an_old_file_is_replaced(open_cluster):
     [
         ("reboot-replication", {"failed": True}),
         ("reboot-replication/old", {"due": 2}),
-        ("reboot-replication/unknown", {"due": None}),
     ],
 )
 def test_a_replication_job_is_run(open_cluster, key, job):

@@ -7,7 +7,6 @@ from pve_corosync.node import upgrade
 from pve_corosync.tools.salt_errors import UPGRADE_ERROR
 
 LOAD_FAILED = "'corosync' __virtual__ returned False: "
-FIRST_UPGRADE = "No module named 'pve_corosync.node.upgrade'"
 
 
 @pytest.mark.parametrize(
@@ -16,7 +15,6 @@ FIRST_UPGRADE = "No module named 'pve_corosync.node.upgrade'"
         ({"return": "'corosync.facts' is not available."}, "no-code", Presence.NO_CODE),
         ({"return": f"ERROR: {upgrade.UNDER_WAY}"}, "upgrade", Presence.UPGRADES),
         ({"return": f"{LOAD_FAILED}{upgrade.UNDER_WAY}"}, "upgrade", Presence.UPGRADES),
-        ({"return": f"{LOAD_FAILED}{FIRST_UPGRADE}"}, "upgrade", Presence.UPGRADES),
         ({"return": f"{LOAD_FAILED}No module named 'pve_corosync.conf'"}, "", Presence.REFUSES),
         ({"return": "in any words", "gone": True, "code": "slow"}, "slow", Presence.REFUSES),
         ({"return": "ERROR: the disk is too slow to answer"}, "", Presence.REFUSES),

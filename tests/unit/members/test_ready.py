@@ -109,7 +109,7 @@ def test_a_node_without_quorum_forbids_no_reboot_of_the_others():
     assert "reboot-quorum" in against(world, name="pve1")
 
 
-@pytest.mark.parametrize("due, variant", [(1, None), (2, "old"), (None, "unknown")])
+@pytest.mark.parametrize("due, variant", [(1, None), (2, "old")])
 def test_a_replica_is_compared_with_its_schedule(due, variant):
     found = against(observed(3), {"jobs": {"101-0": JOB | {"age_s": 5 * 86400.0, "due": due}}})
     if variant:
