@@ -28,7 +28,8 @@ PILLAR = {
     },
     "layout": "nominal",
 }
-INTERFACES = "  interface {\n    linknumber: 0\n  }\n"
+#: the rest of ``totem``. Without encryption, a link on the public network would be refused.
+INTERFACES = "  crypto_cipher: aes256\n  crypto_hash: sha256\n  interface {\n    linknumber: 0\n  }\n"
 
 
 class Pair:
