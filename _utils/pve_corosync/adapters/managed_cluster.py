@@ -34,6 +34,9 @@ from pve_corosync.render.progress import format_wait
 from pve_corosync.run.outage_monitor import find_outage, observe_networks
 from pve_corosync.run.pillar_refresh import can_wait
 
+#: the values of the master's setting ``hash_type``.
+HASH_TYPES = ("md5", "sha1", "sha224", "sha256", "sha384", "sha512")
+
 
 class ManagedCluster(MasterRunBackend):
     """One cluster with its pillar and its nodes; the backend of its runs (see ``run.backend``).
@@ -269,9 +272,9 @@ class ManagedCluster(MasterRunBackend):
 
 def _is_hash_of(path: Path, answer: object) -> bool:
     """Return whether an answer of ``cp.hash_file`` is the hash of a file. That of a missing file is ""."""
-    if not isinstance(answer, dict) or answer.get("hash_type") not in hashlib.algorithms_guaranteed:
+    if not isinstance(answer, dict) or answer.get("hash_type") not in HASH_TYPES:
         return False
-    return answer.get("hsum") == hashlib.new(answer["hash_type"], path.read_bytes()).hexdigest()
+    return answer.get("hsum") == getattr(hashlib, answer["hash_type"])(path.read_bytes()).hexdigest()
 
 
 def _extract_facts(events: dict[str, dict]) -> dict[str, dict]:

@@ -50,8 +50,10 @@ from pve_corosync.run.fact_cache import FactCache, Freshness
 from pve_corosync.run.failover_decision import Action, PhaseOutcome, decide_next
 from pve_corosync.run.failover_phases import CHECKLIST, LINKS, PHASES, FailoverPhase, PhaseInput
 from pve_corosync.run.layout_choice import LayoutChoice, choose_next_layout, choose_tested_layout
+from pve_corosync.run.link_ports import close_ports, list_unprotected
 from pve_corosync.run.outage_monitor import OutageMonitor, find_outage, observe_networks
 from pve_corosync.run.progress_backend import ProgressBackend
+from pve_corosync.run.run import Run
 from pve_corosync.run.survey import Purpose, complete_facts, time_writes
 
 #: a callback that allows or forbids a switch of layout. It gets the new request and the latest facts.
@@ -238,9 +240,12 @@ class FailoverRun:
             return
         self.is_past_sync = True
         if outdated and sync_nodes(self.backend, outdated):
-            self.facts.gather()
-            for outcome in self.outcomes:  # the next phase reports the nodes that still differ
-                outcome.report["findings"] = drop_outdated(outcome.report["findings"])
+            observed = self.facts.gather()[0]
+            if self.outcomes:
+                # The link change could not close these nodes' ports. The next phase reports other code.
+                run, links = Run(self.request, self.facts), self.outcomes[-1].report
+                close_ports(run, list_unprotected(observed, outdated))
+                links["findings"] = drop_outdated(links["findings"]) + run.report["findings"]
 
     def _run_monitored(self, phase: FailoverPhase, given: PhaseInput) -> PhaseOutcome:
         """Run a phase, and end it early if there is an outage.

@@ -149,6 +149,20 @@ def test_a_node_that_cannot_close_its_ports_is_named_and_the_failover_stays(worl
     assert list_open(world) == []
 
 
+def test_a_node_that_has_missed_an_upgrade_closes_its_ports_after_its_sync(world):
+    """The previous release does not report that they are open."""
+    world.miss_upgrade("pve2")
+    report_facts = world.nodes.report_facts
+    world.nodes.report_facts = lambda name: (
+        report_facts(name) | ({"lacks_port_rules": False} if name in world.nodes.outdated else {})
+    )
+    cut_vrack(world)
+    assert world.type(FAILOVER)[-1]["retcode"] == 0 and list_open(world) == []
+    journal = world.run("corosync.journal")["runs"]
+    assert [run["result"] for run in journal] == ["reached"] and world.ask_status()["kind"] == "dead-link"
+    assert world.run("corosync.report")["text"].startswith("#")
+
+
 def test_a_link_on_a_private_network_gets_no_rules(world):
     assert world.run("corosync.apply")["result"] == "already"
     assert world._get_minion("pve1").call(CLOSE) == {"changed": False} and list_open(world) == [*THREE]

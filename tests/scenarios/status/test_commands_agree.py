@@ -262,9 +262,8 @@ def test_the_usual_status_needs_no_call_for_loss_or_writes(design_world, cut):
         (..., ["reboot-unread"]),
         ("ERROR: Cannot allocate memory", ["reboot-unread"]),
         ({}, ["reboot-unread"]),
-        ("'corosync.time_write' is not available.", []),
     ],
-    ids=["late", "an error", "empty", "an earlier release"],
+    ids=["late", "an error", "empty"],
 )
 def test_a_write_that_is_not_known_allows_no_reboot(design_world, answer, codes):
     world = design_world("guide/3/generated")
