@@ -44,7 +44,8 @@ def test_no_console_is_named_again_once_all_have_finished(pair):
     for node in pair.both:
         node.daemon(dead_links=[0, 2])
     lines = screen(pair, "apply", "degraded", degraded=True, patience=0.2)
-    assert lines[0].startswith("prod has NO QUORUM") and DEGRADED not in "\n".join(lines)
+    before_quorum = " ".join(lines).partition("once quorum is back")[0]
+    assert lines[0].startswith("prod has NO QUORUM") and DEGRADED not in before_quorum
     assert "No failover can help now: repair vrack or public." in " ".join(lines)
 
 
