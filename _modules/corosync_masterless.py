@@ -319,8 +319,8 @@ def apply(
             return HighstateRun(request, local, home, names=scope, keep_backup=keep_backup, **options)
         request = replace(request, applies_edits=not degraded and not names, targets=shell.list_ssh_targets())
         on_return = NameScope.NONE if names is False or rejoin else NameScope.ALL
-        how = options | {"rejoin": rejoin, "names_on_return": on_return, "fails_back": home}
-        return NodeRun(request, local, names=scope, **how)
+        options.update(rejoin=rejoin, names_on_return=on_return, fails_back=home)
+        return NodeRun(request, local, names=scope, **options)
 
     call = {"layout": layout, "skip": skip or (), "force": force or ()}
     announces = scope is NameScope.ALL and not progress

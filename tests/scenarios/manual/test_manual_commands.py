@@ -513,7 +513,7 @@ def play_other_edits(operator):
     operator.cut("private")
     operator.run("salt-run corosync.failover")
     operator.edit_links("degraded", "public")
-    operator.type("salt-run corosync.apply degraded", "reached")
+    operator.run("salt-run corosync.apply")
     assert operator.read_links() == ["public"]
 
 
@@ -591,11 +591,13 @@ def play_new_subnet(operator):
     operator.edit_links("moved", "new", "public")
     operator.type("salt-run corosync.probe moved", "done")
     operator.type("salt-run corosync.failover moved", "reached")
+    operator.type("salt-run corosync.verify moved", "true")
     world.pillar["layout"] = "moved"
     operator.edit_links("degraded", "public", "new")
-    operator.type("salt-run corosync.verify", "true")
     operator.type("salt-run corosync.failback", "reached")  # it releases the old subnet in cluster.fw
-    assert operator.read_links() == ["new", "public"]
+    assert operator.read_links() == ["new", "public"] and world.nodes.certified != world.nodes.published()
+    operator.type("salt-run corosync.update_certs renew=True", "done")
+    assert world.nodes.certified == world.nodes.published()
 
 
 @situation(PLANNED, "One node gets a new address")

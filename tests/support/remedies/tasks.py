@@ -290,10 +290,10 @@ def renumber(operator):
     operator.obey("salt 'pve*' state.apply corosync.firewall")
     operator.obey("salt-run corosync.probe moved")
     operator.obey("salt-run corosync.failover moved")
+    operator.obey("salt-run corosync.verify moved")
     operator.pillar["layout"] = "moved"
     if "degraded" in layouts:
         layouts["degraded"] = replace_network(layouts["degraded"], RING, "new")
-    operator.obey("salt-run corosync.verify")
     operator.obey("salt-run corosync.failback")
     del layouts["nominal"]
     for name, row in operator.pillar["nodes"].items():
