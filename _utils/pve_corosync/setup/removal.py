@@ -16,6 +16,7 @@ from pve_corosync import addresses, commands
 from pve_corosync.adapters import salt_config
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.effective_layout import name_network
 from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, check_force, errors, found
@@ -115,24 +116,26 @@ class Removal(MasterChange):
     def _check_ports(self, cluster: Cluster) -> Iterator[Finding]:
         """Yield a finding for each link that stays, but loses this project's firewall rules.
 
-        It is an error if the port of a link on a public network may then be open to everyone.
+        It is an error if the port of a link on a public network may then be open to everyone. The running
+        links count, because the pillar may lack one, or have an edit that nobody has applied.
         """
-        for number, link in cluster.links.items():
-            nodes = [
-                node for node in cluster.answered.values() if node.manages_firewall and number in node.running
-            ]
+        nodes = [node for node in cluster.answered.values() if node.manages_firewall]
+        running = {number: ends for node in nodes for number, ends in node.running.items()}
+        for number, ends in sorted(running.items()):
+            if number in cluster.links and not all(map(addresses.parse, ends.values())):
+                ends = cluster.links[number].addresses  # corosync.conf has host names
             exposed = []
-            if nodes and not all(map(addresses.private, link.addresses.values())):
+            if not all(addresses.parse(at) and addresses.private(at) for at in ends.values()):
                 minions = [cluster.get_minion(node.name) for node in nodes]
                 states = self.call_nodes(dict, "pve_firewall.state", minions=minions)
                 exposed = [minion for minion, state in states.items() if not state.get("has_other_firewall")]
-            data: dict[str, Any] = {"link": number, "network": link.network}
+            data: dict[str, Any] = {"link": number, "network": name_network(cluster.layout, ends)}
             if exposed:
                 severity = "warning" if "setup-link-stays" in self.force else "error"
                 words = {"minions": sorted(exposed), "cluster": cluster.layout.cluster_name}
                 case = "public" if number else "public-first"
                 yield found("setup-link-stays", case, severity=severity, words=words, **data)
-            elif nodes and number:  # Proxmox VE's own firewall rules open only the port of link 0
+            elif number:  # Proxmox VE's own firewall rules open only the port of link 0
                 yield found("setup-link-stays", **data)
 
     def _choose_pillar_files(self, state_tops: list[Path]) -> list[Path]:

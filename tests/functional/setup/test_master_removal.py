@@ -97,6 +97,20 @@ def test_the_removal_is_refused_beside_a_public_link_that_only_our_rules_protect
     assert list_staying_links(master.type("remove", force=error["code"])) == [number]
 
 
+@pytest.mark.parametrize(
+    ("in_pillar", "running"),
+    [({0: "vrack"}, TWO_LINKS), ({0: "vrack"}, {0: "public"})],
+    ids=["extra", "moved"],
+)
+def test_the_removal_is_refused_beside_a_public_link_that_the_pillar_lacks(master, in_pillar, running):
+    """As after an edit of the pillar that nobody has applied, or a link that another tool has added."""
+    install_rules(master, in_pillar)
+    for minion, facts in observe_cluster("prod", [1, 2], running).items():
+        master.facts[minion] = facts | {"manages_firewall": True}
+    error = master.refuse("remove")
+    assert (error["code"], error["data"]["link"]) == ("setup-link-stays", max(running))
+
+
 def test_a_later_cluster_does_not_hide_the_public_link_of_an_earlier_one(master):
     master.facts = observe_cluster("prod", [1, 2], TWO_LINKS) | observe_cluster("test", [3, 4], {0: "vrack"})
     master.type(protect=False)
