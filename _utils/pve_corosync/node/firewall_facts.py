@@ -29,18 +29,23 @@ def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
     has_table = own_table.has_file()
     has_rules = has_table or bool(firewall_additions.read_cluster_fw(cluster_fw))
     report: dict[str, Any] = {"manages_firewall": has_rules if node.mounted else None}
-    listing = own_table.read_listing(TIMEOUT) if has_table else ""
+    try:
+        listing = own_table.read_listing(TIMEOUT) if has_table else ""
+    except files.Failed:
+        listing = None
     try:
         host = firewall_files.read_host_options() if firewall.options(cluster_fw)["enabled"] else {}
     except files.Failed:
         host = None
     in_effect = cluster_fw if host and host["enabled"] else b""
-    if restrictions := firewall_effect.list_restrictions(listing, in_effect):
+    if restrictions := firewall_effect.list_restrictions(listing or "", in_effect):
         report["restrictions"] = restrictions
     if in_effect and (peers := firewall_effect.list_pve_peers(cluster_fw)) is not None:
         report["pve_firewall_peers"] = peers
     if noted_move.lacks_entries(in_effect, node.published):
         report["lacks_access_entries"] = True
+    if listing is None:
+        return report
     for_ports = b"" if host and host["nftables"] else in_effect
     table = firewall_additions.read_table(firewall_table.listed(listing))
     if node.quorate and lacks_port_rules(node, [table, firewall_additions.read_cluster_fw(for_ports)]):

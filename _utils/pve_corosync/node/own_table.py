@@ -21,8 +21,13 @@ SYSTEMD_TIMEOUT = 30.0
 
 
 def read_listing(timeout: float = 10.0) -> str:
-    """Return this project's nftables table in the kernel as JSON; "" if there is none or if nft fails."""
+    """Return this project's nftables table in the kernel as JSON; "" if there is none or if nft fails.
+
+    :raises files.Failed: nft is late, so a table may be loaded.
+    """
     result = subprocesses.run(["nft", "-j", "list", "table", FAMILY, TABLE], timeout=timeout)
+    if result.late:
+        raise files.Failed(f"nft list table {FAMILY} {TABLE}: {result.complaint}")
     return result.out if result.rc == 0 else ""
 
 

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import etc_pve_client, own_pillar
+from pve_corosync.node import etc_pve_client, own_pillar, subprocesses
 from pve_corosync.tools import firewall, firewall_table
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -308,6 +308,20 @@ def test_a_run_does_not_overwrite_the_stored_rules_of_a_table_that_was_flushed(n
     subprocess.run([node.bin / "nft", "flush ruleset"], check=True)
     assert close_ports()["nft"]["ssh"] == "open"
     assert (node.root / "etc/pve-corosync/firewall.nft").read_text() == stored
+
+
+def test_a_run_does_not_replace_a_table_that_nft_lists_too_late(node, close_ports, monkeypatch):
+    apply(node)
+    run = subprocesses.run
+    late = [subprocesses.Result(None, "", "", 10.0)]
+    monkeypatch.setattr(
+        subprocesses,
+        "run",
+        lambda argv, *more, **how: late.pop() if late and "table" in argv else run(argv, *more, **how),
+    )
+    with pytest.raises(CommandExecutionError, match="no answer in time"):
+        close_ports()
+    assert node.salt["pve_firewall.state"]()["nft"]["ssh"] == "peers"
 
 
 def test_a_run_loads_no_table_if_cluster_fw_has_the_rules(node, close_ports):

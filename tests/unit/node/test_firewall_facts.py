@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import files, firewall_facts, firewall_files, subprocesses
+from pve_corosync.node import files, firewall_facts, firewall_files, own_table, subprocesses
 from pve_corosync.tools import firewall, firewall_effect
 
 from lab.patience import patient
@@ -53,6 +53,8 @@ PORT_FACTS = {
     "no rules": ({}, True, True),
     "no nft": ({"nft_code": subprocesses.NOT_FOUND}, True, True),
     "nft fails": ({"nft_code": 1}, True, False),
+    "our table was flushed": ({"has_table": True}, True, True),
+    "nft lists our table too late": ({"has_table": True, "nft_code": None}, False, False),
     "Proxmox VE's firewall": ({"cluster_fw": ON}, True, False),
     "its policy accepts": ({"cluster_fw": ON + b"policy_in: ACCEPT\n"}, True, True),
     "it has our rules": ({"cluster_fw": WITH_RULES}, False, False),
@@ -69,8 +71,9 @@ def test_ports_are_open_only_if_that_is_known(tmp_path, monkeypatch, given, lack
     monkeypatch.setattr(files, "root", lambda: str(tmp_path))
     monkeypatch.setattr(firewall_files, "read_host_options", lambda: host)
     monkeypatch.setattr(
-        subprocesses, "run", lambda *_: subprocesses.Result(given.get("nft_code", 0), "", "", 0.0)
+        subprocesses, "run", lambda *_, **__: subprocesses.Result(given.get("nft_code", 0), "", "", 0.0)
     )
+    monkeypatch.setattr(own_table, "has_file", lambda: given.get("has_table", False))
     runtime = {"nodes": {"pve1": {"nodeid": 1, "addresses": {0: given.get("address", "198.51.100.1")}}}}
     runtime["interfaces"] = {0: {"mcastport": given.get("port")}}
     quorum = {"quorate": given.get("quorate", True)}
