@@ -76,6 +76,8 @@ watch-nothing-left/skipped | {cause}; no failover can move a node that is skippe
     -> {salt-run:corosync.status}
 watch-nothing-left/no-layout | {cause}; no failover would help
     -> {salt-run:corosync.status}
+watch-nothing-left/unencrypted | {cause}; encryption is off, so the watch adds no link on a public network
+    -> {salt-run:corosync.status}
 watch-same-network | {cause}; layout {layout} needs the same network
     -> {salt-run:corosync.status}
 watch-same-network/unstable | {cause}; layout {layout} prefers {network}, which is no better

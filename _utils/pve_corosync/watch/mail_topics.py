@@ -25,6 +25,8 @@ from pve_corosync.watch.watched_cluster import WatchedCluster
 #: topics. OUTAGE: some node cannot write. NO_QUORUM: no node has quorum. REPAIRED: the network works again,
 #: and the failback only waits for the operator's command or for a highstate.
 OUTAGE, NO_QUORUM, REPAIRED = "outage", "no-quorum", "repaired"
+#: the topic of an outage that only a forced failover ends. Its mail must come before HA resets the nodes.
+NEEDS_FORCE = "needs-force"
 #: topics whose cause is in a node. READ_ONLY: writes fail. HANGS: writes hang. PAUSES: Corosync keeps
 #: pausing.
 READ_ONLY, HANGS, PAUSES = "read-only", "hangs", "pauses"
@@ -45,6 +47,8 @@ def note_topics(
     kept = state.mail
     pin = seen.pin
     topics = _list_network_topics(seen.diagnosis, kept) | _list_write_topics(seen.diagnosis)
+    if decision.needs_force or (OUTAGE in topics and NEEDS_FORCE in kept.since):
+        topics.add(NEEDS_FORCE)
     told = set(kept.told)
     awaits_repair = False
     running = [node.runs for node in seen.diagnosis.nodes.values()]
@@ -134,6 +138,7 @@ def find_mail_time(state: State, config: ClusterConfig) -> float:
     kept = state.mail
     delays: dict[str, float] = dict.fromkeys((OUTAGE, NO_QUORUM, READ_ONLY, HANGS), OUTAGE_S)
     delays[REPAIRED] = HOUR_S if config.failback == "auto" else 0
+    delays[NEEDS_FORCE] = config.watch.hold if config.watch else 0
     if config.watch and not state.away:
         # A repair is mailed only after it has lasted for ``healthy_for``, so add that time. If the watch made
         # the failover itself (``state.away``), REPAIRED appears only after that time anyway.

@@ -110,16 +110,26 @@ def test_status_and_the_probe_fail_before_the_outage(open_cluster, totem, retcod
     assert ("secauth: on" in " ".join(status["verdict"]["also"])) == bool(retcode)
 
 
-def test_the_watch_mails_the_steps_to_encrypt_and_in_the_outage_the_force(open_cluster):
+@pytest.mark.parametrize("failover", ["auto", "degraded"])
+def test_the_watch_mails_the_steps_to_encrypt_and_the_force_before_ha_resets(open_cluster, failover):
     world = open_cluster()
-    world.pillar.update(generate_pillar(world, protect=True))
+    if failover == "auto":
+        world.pillar.update(generate_pillar(world, protect=True))
+    world.pillar["watch"] = {"failover": failover}
     world.highstate("pve1"), world.highstate("pve2")
     let_watch(world, 3, 1900)
     assert "secauth: on" in read_last_mail(world)
-    set_down(world, "private")
+    mailed, cut_at = len(world.nodes.mails), world.nodes.clock
+    world.sim.dead = {"private"}
+    world.settle()
+    let_watch(world, 1, 10)
+    assert len(world.nodes.mails) == mailed, "a fault that is shorter than the hold is worth no mail"
+    let_watch(world, 1, 0)
+    command = find_forced_command(read_last_mail(world).splitlines())
+    assert world.nodes.clock - cut_at < 30
     let_watch(world, 6, 60)
-    assert list_linked(world) == {"private"}
-    type_line(world, find_forced_command(read_last_mail(world).splitlines()))
+    assert list_linked(world) == {"private"} and len(world.nodes.mails) == mailed + 1
+    type_line(world, command)
     assert has_quorum(world)
 
 
