@@ -157,8 +157,8 @@ class Scene:
             self.is_waiting.set()
 
     def _wait_for_lock(self, seconds):
+        self.world.nodes.clock += seconds
         if self._is_locked(cluster_store.PREEMPTION_LOCK):
-            self.world.nodes.clock += seconds
             self.is_waiting.set()
             assert self.has_command_ended.wait(TURN_S)
 
