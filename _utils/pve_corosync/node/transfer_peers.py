@@ -12,7 +12,6 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.stalls import Cause, compare_ends
 from pve_corosync.node import cluster_file, etc_pve_client, files, last_pillar, peers, primary_network
-from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.tools import connections, corosync, process_list, ssh
 from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.process_list import ListedProcess
@@ -99,6 +98,9 @@ def find_member(address: str) -> str:
     answers = {name: future.result() for name, future in futures.items()}
     if name := next((name for name in members if answers[name]), ""):
         return name
+    # Imported late, because the facts load this file, and need no pillar parser.
+    from pve_corosync.pillar.config import parse_pillar
+
     # The pillar may be wrong, so it is the last resort. Trust it only if the node is offline, or if all
     # members have answered and none has the address, as after the loss of a network card.
     config = parse_pillar(last_pillar.load().get("pillar")).config

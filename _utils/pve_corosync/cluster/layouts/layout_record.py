@@ -18,7 +18,6 @@ from typing import Any, Literal, TypedDict
 from pve_corosync import addresses as ip
 from pve_corosync.cluster import response_schemas
 from pve_corosync.pillar import derived_layouts
-from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import to_conf
 
@@ -212,6 +211,9 @@ class LayoutRecord:
 
 def digest_links(layout: Layout) -> str:
     """Return a digest of a layout's links and primary network. A node that joins or leaves keeps it."""
+    # Imported late, because the calls that a run waits for load this file, and need no pillar parser.
+    from pve_corosync.pillar.digest import compute_digest
+
     links = {number: [link.network, link.options, link.optional] for number, link in layout.links.items()}
     return compute_digest([links, layout.primary])
 
