@@ -123,16 +123,6 @@ PROGRAMS = {
         "cut private; salt-run corosync.failover; repair; highstate; layout degraded; highstate;"
         " layout nominal; highstate",
     ),
-    "a rebuild needs one synced member to check the guests": (
-        "guide/3/generated",
-        "reinstall pve3; guest 200 pve3; unsynced pve1 pve2; salt-run corosync.rebuild pve3; unsynced pve1;"
-        " salt-run corosync.rebuild pve3",
-    ),
-    "a rebuild asks the member that knows a container's needs": (
-        "guide/3/generated",
-        "reinstall pve3; container prefers nas net0:bridge=vmbr7; previous pve1;"
-        " salt-run corosync.rebuild pve3; container prefers nas; salt-run corosync.rebuild pve3",
-    ),
     "a rebuild goes on although a container's device is not confirmed": (
         "guide/3/generated",
         "reinstall pve3; container prefers nas dev0:/dev/net/tun; salt-run corosync.rebuild pve3",
@@ -159,8 +149,6 @@ PROGRAMS = {
         " set watch {failover: auto}; salt-run corosync.watch_look",
     ),
 }
-#: the functions for guests that a node with 0.7.0 lacks
-SINCE_0_8_0 = [f"pve_guests.{name}" for name in ("describe", "volumes", "request_state", "take")]
 DIFF = re.compile(r"^@@ ", re.M)
 
 
@@ -214,7 +202,7 @@ def _happen(world, event, *words):
     from pve_corosync.node import last_pillar
     from pve_corosync.pillar.digest import compute_digest
 
-    from tests.support.incidents.ha_container import add_container, describe_as_0_8_0
+    from tests.support.incidents.ha_container import add_container
     from tests.support.incidents.pillar_edits import add_ring
     from tests.support.incidents.reinstallation import reinstall
     from tests.support.simulator.node_pillars import override_pillar
@@ -240,12 +228,6 @@ def _happen(world, event, *words):
         world.nodes.guests = world.nodes.guests | {f"{node}/qemu-server/{vmid}.conf": "0"}
     elif event == "container":
         add_container(world, *words)
-    elif event == "previous":
-        describe_as_0_8_0(world, words[0])
-    elif event == "unsynced":
-        world.nodes.returns = {
-            (fun, name): f"'{fun}' is not available." for fun in SINCE_0_8_0 for name in words
-        }
     elif event == "inactive":
         world.sim.storage_cfg = f"nfs: nas\n\tserver 192.0.2.50\n\tcontent {words[0]}\n"
         usual = world.nodes.corosync_exit_facts

@@ -103,3 +103,31 @@ def test_minions_that_hold_this_release_in_memory_fail_over_after_a_downgrade(tm
         serve(lab, releases.unpack(releases.PREVIOUS, tmp_path / "old"))
         assert [row["version"] for row in call(lab, "corosync.project_version")] == ["0.16.0"] * 2
         await_failover(lab)
+
+
+@pytest.mark.nightly
+def test_the_watch_syncs_a_node_that_has_missed_the_upgrade_once_quorum_is_back(tmp_path, forking):
+    def list_published():
+        return {row["ip"] for view in call(lab, "pmxcfs.members") for row in view["nodelist"].values()}
+
+    with watched(tmp_path, forking, releases.unpack(releases.PREVIOUS, tmp_path / "old")) as lab:
+        served = lab.states[-1]
+        served.unlink()
+        served.symlink_to(REPO / "states")
+        lab.exec("master", ["salt-run", "corosync.watch", "pause=600"], 60, check=True)
+        lab.exec("master", ["salt-run", "--out=quiet", "saltutil.sync_all"], 60, check=True)
+        lab.exec("master", ["salt", "--timeout=120", "pve1*", "saltutil.sync_all"], 150, check=True)
+        assert sorted(row["version"] for row in call(lab, "corosync.project_version")) == [
+            "0.16.0",
+            __version__,
+        ]
+        before = list_published()
+
+        lab.cut("vrack")
+        lab.exec("master", ["salt-run", "corosync.watch", "resume=True"], 60, check=True)
+        await_failover(lab)
+        state = lab.folder / "master/salt/var/cache/salt/master/pve-corosync/prod/watch.json"
+        last = wait_for(lambda: json.loads(state.read_text())["last"], 120, what="the end of the failover")
+        assert last["ok"], lab.exec("master", ["salt-run", "corosync.report"], 60).stdout
+        assert [row["version"] for row in call(lab, "corosync.project_version")] == [__version__] * 2
+        assert list_published().isdisjoint(before)
