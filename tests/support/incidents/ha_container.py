@@ -29,13 +29,3 @@ def add_container(world, cause, storage, *lines):
     volumes = {"pve1": {disk: {"synced": None, "is_written": True}}}
     world.nodes.pve_guests_describe = lambda name, node: guest_inventory.build_inventory(configs, texts)
     world.nodes.pve_guests_volumes = lambda name, pools: dict.fromkeys(pools, volumes.get(name, {}))
-
-
-def describe_as_0_8_0(world, name):
-    """Have a member report of the container only what that release does."""
-    inventory = world.nodes.pve_guests_describe(name, "pve3")
-    guest = inventory["guests"]["120"]
-    old = {key: guest[key] for key in ("node", "folder", "disks", "jobs")}
-    old["ha"] = {key: guest["ha"][key] for key in SERVICE_KEYS_OF_0_8_0}
-    answer = {"guests": {"120": old}, "pools": inventory["pools"], "is_disarmed": False}
-    world.nodes.returns = world.nodes.returns | {("pve_guests.describe", name): answer}
