@@ -185,18 +185,6 @@ KNOWN_FAILURES = {
         "mail: there has been no quorum for 300 s, and root has only []",
         "No beacon reports here, so the watch sees the outage only at its next check, and counts from there.",
     ),
-    "a daemon pauses in a failback to a network that limits echoes and closes the test ports": KnownFailure(
-        """minimum, migration network/2/bare: leave_lossy_links is on; lan passes 100 echoes a second;
-        lan closes the test ports; lan fails; operator; lan returns;
-        Corosync keeps pausing on pve1 after change 4; failback""",
-        "truth: lan is shown as UNSTABLE on pve1, and has no fault",
-        "With the test ports closed, no UDP test can show that the lost echoes are only a filter's limit.",
-        faults=(
-            "lan passes 100 echoes a second",
-            "lan closes the test ports",
-            "Corosync keeps pausing on pve1 after change 4",
-        ),
-    ),
     "only one end of a repaired link counts its pongs, behind both filters": KnownFailure(
         """minimum/3/generated: the pillar is protected; operator; ring0 passes 100 echoes a second;
         ring0 closes the test ports; ring0 fails on pve3; lan fails""",
