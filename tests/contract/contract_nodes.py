@@ -8,6 +8,7 @@ own, with a /dev/log that takes what is said. There are two networks, vRack (10.
 (198.51.100.0/24): bridges in a network namespace of their own, without a way out.
 """
 
+import json
 import os
 import platform
 import re
@@ -118,6 +119,14 @@ def program(name):
     if not path.is_file():
         raise FileNotFoundError(f"{PROGRAMS.get(name, name)} names {path}, and there is no such file")
     return path
+
+
+def addresses(node):
+    """Return {name: ip or None} of .members."""
+    return {
+        name: entry.get("ip")
+        for name, entry in json.loads(node.read("/etc/pve/.members")).get("nodelist", {}).items()
+    }
 
 
 def pve_clusters():

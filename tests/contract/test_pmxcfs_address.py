@@ -5,8 +5,7 @@ import time
 import pytest
 from pve_corosync.node.primary_network import SET_ADDRESS, SYMBOL
 
-from tests.contract.contract_nodes import wait_for
-from tests.contract.test_pmxcfs_start import addresses
+from tests.contract.contract_nodes import addresses, wait_for
 
 pytestmark = pytest.mark.nightly
 

@@ -9,20 +9,12 @@ import time
 
 import pytest
 
-from tests.contract.contract_nodes import program, pve_major, reload_fails, wait_for
+from tests.contract.contract_nodes import addresses, program, pve_major, reload_fails, wait_for
 
 pytestmark = pytest.mark.nightly
 
 LOCAL = "/etc/corosync/corosync.conf"
 CLUSTER = "/etc/pve/corosync.conf"
-
-
-def addresses(node):
-    """Return {name: ip or None} of .members."""
-    return {
-        name: entry.get("ip")
-        for name, entry in json.loads(node.read("/etc/pve/.members")).get("nodelist", {}).items()
-    }
 
 
 @pytest.fixture
