@@ -141,6 +141,13 @@ def test_a_cluster_step_repeats_a_missed_reload(staged):
     assert outcome["seconds"]["reload"] >= 2.5 and len(staged.calls("corosync-cfgtool")) == 1
 
 
+def test_a_cluster_step_whose_reload_has_no_effect_ends_at_its_deadline(staged):
+    staged.daemon(lost_reloads=99)
+    put(staged.local, BOTH)
+    outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=1), "pve2")
+    assert outcome["code"] == TIMED_OUT and not staged.calls("corosync-cfgtool"), "no reload is due yet"
+
+
 def test_a_cluster_file_that_never_arrives_is_reported(staged):
     outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=1), "pve2")
     assert outcome["ok"] is False

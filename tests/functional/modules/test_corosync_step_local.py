@@ -6,6 +6,7 @@ import time
 
 import pytest
 from pve_corosync.node import daemon, runs
+from pve_corosync.node.step import StepExecutor
 from salt.exceptions import CommandExecutionError
 
 from lab.patience import patient
@@ -175,6 +176,21 @@ def test_a_reload_deferred_until_the_deadline_restores_no_file(staged):
     outcome = staged.salt["corosync.step"]("run1", local(deadline_s=1))
     assert not outcome["ok"] and "CS_ERR_TRY_AGAIN" in outcome["error"] and "refused" not in outcome["error"]
     assert staged.local.read_text() == BOTH
+
+
+def test_a_reload_that_hangs_until_the_deadline_is_neither_awaited_nor_repeated(staged, monkeypatch):
+    events = []
+
+    def hang(timeout):
+        events.append(timeout)
+        time.sleep(timeout)
+        return {"accepted": False, "refused": False, "running": True, "text": "did not end"}
+
+    monkeypatch.setattr(daemon, "reload", hang)
+    monkeypatch.setattr(daemon, "read_running_version", lambda: events.append("version") or 5)
+    monkeypatch.setattr(StepExecutor, "record_state", lambda _self: None)
+    assert not staged.salt["corosync.step"]("run1", local(deadline_s=1))["ok"]
+    assert events == [1, "version"]
 
 
 def test_a_stopped_daemon_gets_the_file_and_is_reported(staged):
