@@ -70,6 +70,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
     """Nodes whose steps fail as real ones do if a network fails during a run, and that hold locks."""
 
     def __init__(self, request, sim):
+        self.stopwatches = []  # each is called with the seconds by which the clock is about to advance
         super().__init__(request, sim)
         self.on_step = lambda: None
         self.locked_at = {}
@@ -82,6 +83,16 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         self.unsynced = set()  # the nodes that lack this project's code
         self.checked_at = {}  # node -> when the watch asked it last
         self.pillars = None  # the world's ``NodePillars``
+
+    @property
+    def clock(self):
+        return self._clock
+
+    @clock.setter
+    def clock(self, now):
+        for count in self.stopwatches:
+            count(now - self._clock)
+        self._clock = now
 
     def report_facts(self, name):
         if name in self.sim.planned:
@@ -277,7 +288,7 @@ class Master(master.Master):
     def start_task(self, work):
         return SimulatedTask(self.world.nodes, work)
 
-    def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
+    def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, grace=None, **_more):  # noqa: PLR0913
         world = self.world
         if arbiters := [row for row in world.sim.arbiters.values() if row.minion in ids]:
             world.nodes.sleep(CALL_S)
@@ -286,8 +297,17 @@ class Master(master.Master):
         names = [world.node_of[minion] for minion in ids if world.is_connected(world.node_of[minion])]
         if not world.is_killed:
             world.nodes.await_job(names, fun, kwarg, lambda: self.on_wait(ids))
+        end = world.nodes.clock + wait
         events = world.publish(ids, fun, kwarg, on_response)
         world.nodes.await_job_end(names, fun, kwarg, lambda: self.on_wait(ids))
+        # Salt cannot tell that a minion will never answer, so the master waits for it to the end.
+        if silent := [
+            row for row in ids if world.node_of[row] not in names and row not in {*optional, *events}
+        ]:
+            end = min(end, world.nodes.clock + grace) if grace and events else end
+            while world.nodes.clock < end:
+                world.nodes.sleep(min(1, end - world.nodes.clock))
+                self.on_wait(silent)
         return events
 
 

@@ -14,7 +14,7 @@ class Fault:
         self.has_struck = False
         self.stalled_s = 0.0
         self.calls_before = 0
-        await_job, sleep, numbers = world.nodes.await_job, world.nodes.sleep, itertools.count()
+        await_job, numbers = world.nodes.await_job, itertools.count()
 
         def strike_and_wait(names, function, *more):
             if not self.has_struck and moment in (function, next(numbers)):
@@ -23,14 +23,29 @@ class Fault:
                 world.settle()
             await_job(names, function, *more)
 
-        def sleep_and_measure(seconds):
-            for part in [1] * int(seconds) + [seconds % 1]:
-                self.stalled_s += part * (
-                    self.has_struck and not all(map(world.nodes.can_write, world.running))
-                )
-                sleep(part)
+        def measure(seconds):
+            if self.has_struck and not all(map(world.nodes.can_write, world.running)):
+                self.stalled_s += seconds
 
-        world.nodes.await_job, world.nodes.sleep = strike_and_wait, sleep_and_measure
+        world.nodes.await_job = strike_and_wait
+        world.nodes.stopwatches.append(measure)
+
+
+class Stalls:
+    """Times the periods in which no node can write."""
+
+    def __init__(self, world):
+        self.current_s = self.longest_s = 0.0
+
+        def measure(seconds):
+            self.current_s = 0.0 if list_writers(world) else self.current_s + seconds
+            self.longest_s = max(self.longest_s, self.current_s)
+
+        world.nodes.stopwatches.append(measure)
+
+
+def list_writers(world):
+    return [*filter(world.nodes.can_write, world.running)]
 
 
 @contextlib.contextmanager
