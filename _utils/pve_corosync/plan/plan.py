@@ -75,6 +75,11 @@ class Step:
     #: step. A node gives the step up if that network fails.
     carrier: dict[str, str] = field(default_factory=dict)
 
+    @property
+    def blocked(self) -> list[int]:
+        """The links on unstable networks that the nodes may block during the step."""
+        return self.block["links"] if self.block else []
+
     @classmethod
     def read(cls, data: dict[str, Any]) -> Step:
         fields: dict[str, Any] = data | {"wait": Wait(**data["wait"])}
@@ -123,3 +128,7 @@ class Plan:
     def file(self) -> str:
         """The final corosync.conf; "" if there are no steps."""
         return self.steps[-1].conf if self.steps else ""
+
+    @property
+    def blocked_links(self) -> set[int]:
+        return {number for step in self.steps for number in step.blocked}

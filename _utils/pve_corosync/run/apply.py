@@ -82,7 +82,7 @@ def apply(
             result == "failed" and run.rounds and not rollback.has_stalled
         ):  # the decisions below need the loss
             run.observed = complete_facts(run.request, backend, run.observed)
-        if result == "failed" and not (run.outage or rollback.has_hurt_writes) and run.has_lost_network():
+        if result == "failed" and not rollback.has_hurt_writes and run.has_lost_network():
             result = _try_again(run, rollback)
         elif result == "failed" and _has_regained_etc_pve(run):
             result = _try_again(run, rollback, "planning-again/etc-pve")
@@ -270,7 +270,7 @@ def _change_nodes(run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge, 
         write_guards.arm_guards(run, plan, rollback.target, run.request.backup is BackupPolicy.KEEP)
     monitor = StepMonitor(run.request, cast(MasterBackend, run.backend), run.txn, plan, run.observed)
     # a rollback has no other layout to go to, so only a node gives up its steps
-    run.check_step = monitor.check_step if rollback.wanted else lambda _step: None
+    run.check_step = monitor.check_step if rollback.wanted else lambda _step, _unreachable: None
     if failed := _release_ha(run, plan, ha):
         return failed
     rollback.has_steps_to_undo = True
@@ -315,7 +315,7 @@ def _finish(run: LayoutRun, rollback: Rollback, done: bool, is_interrupted: bool
         return rollback.find_unready_nodes(run.give_back(run.request.nodes, **call, confirm=rollback.confirm))
     if done and not run.request.skip:  # the checklist begins with the facts of all nodes
         call["facts"] = build_facts_call(run.settings)
-    run.give_back(run.request.nodes, **call)
+    run.give_back(run.list_awaited_nodes(), **call)
     return []
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from pve_corosync.cluster.step_outcome import (
     CARRIER_FAILED,
@@ -58,14 +58,15 @@ class StepCall:
         self.running: set[str] = set()
         self.reported: set[str] = set()
 
-    def execute(self, is_hopeless: Callable[[], bool] | None = None) -> dict[str, StepResult]:
+    def execute(self, is_hopeless: Callable[[Collection[str]], bool] | None = None) -> dict[str, StepResult]:
         """Send the step to the nodes, and return ``{node: result}`` once all have ended or the time is over.
 
-        A node that has not reported a result by then is left out.
+        A node that has not reported a result by then is left out. So is a node that answers no poll, as soon
+        as the step has failed on all others and none of them can write.
 
-        :param is_hopeless: Called between polls; returns whether to give up the step. If it returns True, or
-            if one node has given up, all nodes are told to end the step. Without this callback, each node
-            decides for itself.
+        :param is_hopeless: Called between polls, with the nodes that have not answered the last one; returns
+            whether to give up the step. If it returns True, or if one node has given up, all nodes are told
+            to end the step. Without this callback, each node decides for itself.
         """
         backend = self.backend
         settings = backend.settings
@@ -100,6 +101,8 @@ class StepCall:
             if is_hopeless and self._must_give_up(is_hopeless):
                 is_hopeless = None
                 self._give_up()
+            if self._list_pending() == self._list_unreachable() and self._has_failed_without_writes():
+                break
             lost = [name for name in self._list_pending() if name in self.idle]
             if lost and end - backend.elapsed() > 1:
                 backend.call_nodes(lost, "corosync.step", call, SILENCE_S, on_response=self._handle_return)
@@ -107,13 +110,20 @@ class StepCall:
                 backend.sleep(1)
         return self.results
 
-    def _must_give_up(self, is_hopeless: Callable[[], bool]) -> bool:
+    def _must_give_up(self, is_hopeless: Callable[[Collection[str]], bool]) -> bool:
         if not self.running:
             return False
         if any(outcome.get("code") == CARRIER_FAILED for outcome in select_outcomes(self.results).values()):
             return True
-        have_all_begun = set(self.nodes) <= self.running.union(self.results)
-        return have_all_begun and is_hopeless()
+        return not self.idle and is_hopeless(self._list_unreachable())
+
+    def _list_unreachable(self) -> list[str]:
+        """Return the nodes without a result that have not answered the last poll."""
+        return [name for name in self._list_pending() if name not in self.running | self.idle]
+
+    def _has_failed_without_writes(self) -> bool:
+        outcomes = select_outcomes(self.results).values()
+        return bool(outcomes) and not any(row["ok"] or row["seen"].get("writable") for row in outcomes)
 
     def _give_up(self) -> None:
         """Tell the nodes that still run the step to end it. One that misses this runs until its deadline."""

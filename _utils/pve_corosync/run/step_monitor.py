@@ -1,8 +1,9 @@
-"""The master's check of a hanging step: give it up if its network has failed and another layout helps.
+"""The master's check of a hanging step: give it up if a network has failed and another plan helps.
 
 A node cannot decide that for a new link, because its peers may not have loaded the link yet. Elapsed time
 proves nothing either: with a long token timeout, even a healthy link needs half a minute to form a
-membership. So the master judges by the pings and measurements of all nodes, and never by time alone.
+membership. So the master judges by the pings and measurements of the nodes that answer, and never by time
+alone.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from pve_corosync.run import exchange
 from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.layout_choice import choose_next_layout
 from pve_corosync.run.outage_monitor import find_outage
+from pve_corosync.run.planning import plan_request
 from pve_corosync.run.run import Outage
 from pve_corosync.run.survey import complete_facts
 
@@ -46,21 +48,30 @@ class StepMonitor:
         self.plan = plan
         self.planned_from = planned_from
 
-    def check_step(self, step: Step) -> Outage | None:
-        """Return the outage if a step hangs because its network has failed, and another layout helps.
+    def check_step(self, step: Step, unreachable: Collection[str] = ()) -> Outage | None:
+        """Return the outage if a step hangs because a network has failed, and another plan helps.
+
+        That network is the one that the step relies on, or any other on which Corosync sends and that has
+        turned unstable since the plan was made. The reload itself hangs then.
 
         The next plan starts from the outage's facts. They omit this run's own locks on the nodes, because the
         planner refuses to change a locked node.
+
+        :param unreachable: The nodes that are not asked.
         """
         number = self._find_link(step)
         if number is None:
             return None
-        observed, findings = self._gather()
+        observed, findings = self._gather(self.planned_from.answered.keys() - {*unreachable})
         if not self._has_begun(step, observed):
             return None
         network = step.links[number]
-        addresses = conf.parse(step.conf).links()[number]["addresses"]
-        addresses = {name: addresses[name] for name in self.request.nodes}
+        nodes = [name for name in self.request.nodes if name in observed.answered]
+        links = {
+            link: {name: address for name, address in row["addresses"].items() if name in nodes}
+            for link, row in conf.parse(step.conf).links().items()
+        }
+        addresses = links[number]
         is_new = number in step.add
         lost = self._find_lost_pings(observed, number, addresses) if is_new else {}
         if lost:
@@ -69,22 +80,49 @@ class StepMonitor:
             if needs_second_reading:
                 first = observed
                 self.backend.sleep(new_links.CONFIRM_S)
-                observed, findings = self._gather()
+                observed, findings = self._gather(first.answered)
                 lost = new_links.confirm_lost_pings(first, observed, number, addresses, suspected)
             self._journal_pings(step, number, observed, suspected, lost)
             if not self._has_begun(step, observed):
                 return None
         observed = presume_busy_daemons(new_links.record_lost_pings(observed, addresses, lost))
-        is_busy = any(observed.node(name).is_unresponsive for name in addresses)
+        is_busy = any(observed.node(name).is_unresponsive for name in nodes)
+        tested = {}
+        if any(observed.node(name).version != step.version for name in nodes):  # the reload hangs
+            tested = {
+                step.links[link]: row for link, row in links.items() if link not in (*step.add, *step.blocked)
+            }
         if is_busy or (not lost and self._carries_packets(observed, network)):
-            measured = exchange.measure_networks(self.backend, observed, {network: addresses})
-            observed = presume_busy_daemons(measured)
-        if not self._has_failed(observed, network, may_still_connect=is_new and not lost):
+            tested[network] = addresses
+        if tested:
+            observed = presume_busy_daemons(exchange.measure_networks(self.backend, observed, tested))
+        has_failed = self._has_failed(observed, network, may_still_connect=is_new and not lost)
+        if not has_failed and not self._is_newly_disturbed(step, observed):
             return None
+        # Lost echoes may be due to a filter, so a disturbance must still show after the test with UDP.
         observed = complete_facts(self.request, self.backend, observed)
-        if not choose_next_layout(self.request, observed, has_failed=True):
+        if not has_failed and not self._is_newly_disturbed(step, observed):
             return None
-        return find_outage(self.request, (observed, findings))
+        spares_layout = not has_failed and not self._has_failed(observed, network, may_still_connect=False)
+        if not self._can_other_plan_help(observed, spares_layout):
+            return None
+        if outage := find_outage(self.request, (observed, findings)):
+            outage.spares_layout = spares_layout
+        return outage
+
+    def _is_newly_disturbed(self, step: Step, observed: Cluster) -> bool:
+        """Return whether Corosync sends on a network that has become clearly worse, and is not blocked."""
+        blocked = {step.links.get(number) for number in step.blocked}
+        return any(
+            self._is_worse(observed, name) for name in self._view(observed).disturbing.keys() - blocked
+        )
+
+    def _can_other_plan_help(self, observed: Cluster, spares_layout: bool) -> bool:
+        """Return whether another layout helps the nodes that answer, or a plan that blocks a further link."""
+        request = self.request.with_skipped(sorted({*self.request.nodes} - observed.answered.keys()))
+        if spares_layout and plan_request(request, observed).blocked_links - self.plan.blocked_links:
+            return True
+        return choose_next_layout(request, observed, has_failed=True) is not None
 
     def _view(self, observed: Cluster) -> reach.NetworkView:
         return reach.view_networks(self.request.view(observed))
@@ -104,27 +142,25 @@ class StepMonitor:
         usable = known.pairs.keys() - known.cut.keys()
         return next((number for number in rank_links(options) if step.links[number] in usable), None)
 
-    def _gather(self) -> Observation:
+    def _gather(self, nodes: Collection[str]) -> Observation:
         """Gather the nodes' facts in one call with a short time limit, and leave out this run's locks.
 
         ``backend.gather`` is not used, because it would wait for Corosync daemons that do not answer.
         """
         settings = self.backend.settings
         call = build_facts_call(settings) | {"timeout": FACTS_S}
-        nodes = [*self.planned_from.answered]
-        answers = self.backend.call_nodes(nodes, "corosync.facts", call, settings["gather_timeout"])
+        answers = self.backend.call_nodes(sorted(nodes), "corosync.facts", call, settings["gather_timeout"])
         observed, findings = self.backend.observe(answers)
         return drop_dead_locks(observed, {self.txn})[0], findings
 
     def _has_begun(self, step: Step, observed: Cluster) -> bool:
-        """Return whether all nodes have answered, and the step has got far enough to be judged.
+        """Return whether the step has got far enough to be judged, on those of its nodes that answer.
 
-        A step that changes each node's local corosync.conf must have written that file on all its nodes.
+        A step that changes each node's local corosync.conf must have written that file on all of them.
         """
-        if not observed.answered.keys() >= {*self.request.nodes}:
-            return False
-        versions = {observed.node(name).copies["local"].version for name in step.nodes or self.request.nodes}
-        return step.act != "local" or versions == {step.version}
+        nodes = observed.answered.keys() & (step.nodes or self.request.nodes)
+        versions = {observed.node(name).copies["local"].version for name in nodes}
+        return versions == {step.version} if step.act == "local" else bool(nodes)
 
     def _find_lost_pings(
         self, observed: Cluster, number: int, addresses: dict[str, str]
@@ -170,7 +206,9 @@ class StepMonitor:
         :param may_still_connect: Whether the link is new and has lost no pings. It is then no failure that
             the link is not connected yet.
         """
-        view = self._view(observed)
-        if network in view.cut and not may_still_connect:
-            return True
-        return view.quality(network).is_worth_leaving_for(self._view(self.planned_from).quality(network))
+        is_down = network in self._view(observed).cut and not may_still_connect
+        return is_down or self._is_worse(observed, network)
+
+    def _is_worse(self, observed: Cluster, network: str) -> bool:
+        before = self._view(self.planned_from).quality(network)
+        return self._view(observed).quality(network).is_worth_leaving_for(before)

@@ -5,16 +5,24 @@ import pytest
 from tests.support.simulator.failback_site import FAILOVER, list_codes, open_site, run
 from tests.support.simulator.orchestration_states import load_states, run_states
 from tests.support.simulator.protected_cluster import open_cluster
-from tests.support.simulator.second_fault import Fault, assert_served, list_name_networks, open_outage
+from tests.support.simulator.second_fault import (
+    Fault,
+    Stalls,
+    assert_served,
+    list_name_networks,
+    list_writers,
+    open_outage,
+)
 
 pytestmark = pytest.mark.slow
 
 STEP, GIVE_UP = "corosync.step", "corosync.give_up_step"
+CHECK = "salt-run corosync.watch_look"
 VIA_PUBLIC = "avoid-private-via-public"
 #: seconds from the start of step 1 until writes pass. Its deadline alone is longer.
 LIMIT_S = 19
-#: the same if a third fault hides the second, so that the step runs into its deadline (docs/limits.md).
-DOCUMENTED_LIMIT_S = 55
+#: the same if a third fault hides the second, so that two steps are given up (docs/limits.md).
+DOCUMENTED_LIMIT_S = 31
 
 
 def lose(*filters, node=None):
@@ -49,6 +57,11 @@ def find_substitute(world):
 
 def break_substitute(world, kind):
     return Fault(world, STEP, lambda world: FAULTS[kind](world, find_substitute(world)))
+
+
+def return_lossy(world):
+    world.sim.repair("private")
+    world.sim.lose("private", 30)
 
 
 def list_events(world):
@@ -119,18 +132,61 @@ def test_a_named_layout_stays_and_the_run_soon_names_the_failover(kind):
 
 
 @pytest.mark.parametrize(
-    ("kind", "limit_s"), [("loss of UDP", LIMIT_S), ("loss behind a firewall", DOCUMENTED_LIMIT_S)]
+    ("kind", "limit_s"),
+    [("cut", LIMIT_S), ("loss of UDP", LIMIT_S), ("loss behind a firewall", DOCUMENTED_LIMIT_S)],
 )
 def test_a_failed_substitute_is_not_tried_again_when_the_old_network_returns_lossy(kind, limit_s):
     def strike(world):
         FAULTS[kind](world, find_substitute(world))
-        world.sim.repair("private")
-        world.sim.lose("private", 30)
+        return_lossy(world)
 
     with open_outage() as world:
         fault = Fault(world, STEP, strike)
         assert run(world, FAILOVER)["retcode"] == 0 and fault.stalled_s <= limit_s
         assert_served(world)
+
+
+@pytest.mark.parametrize("no_echo", [set(), {"private"}], ids=["echoes pass", "echoes are filtered"])
+@pytest.mark.parametrize("command", [FAILOVER, f"{FAILOVER} degraded", CHECK])
+def test_a_reload_that_hangs_on_the_returned_old_network_is_planned_again_with_a_block(command, no_echo):
+    with open_site() as world:
+        world.pillar["watch"] = {"failover": "auto"}
+        world.sim.dead.add("private")
+        world.sim.no_echo = no_echo
+        world.settle()
+        fault = Fault(world, STEP, return_lossy)
+        assert run(world, command)["retcode"] == 0 and fault.stalled_s <= LIMIT_S
+        assert_served(world)
+        assert world.called.count(GIVE_UP) == 1 and world.nodes.blocks
+
+
+@pytest.mark.parametrize("is_watched", [False, True])
+def test_a_minion_that_stops_as_the_substitute_fails_is_waited_for_only_once(is_watched):
+    def strike(world):
+        FAULTS["cut"](world, find_substitute(world))
+        world.stopped_minions.add("pve3")
+
+    with open_outage(watch={"failover": "auto"}) as world:
+        fault, stalls = Fault(world, STEP, strike), Stalls(world)
+        report = run(world, CHECK if is_watched else FAILOVER)
+        assert report["retcode"] == 1
+        asked = [function for function, nodes, _ in world.calls[fault.calls_before :] if "pve3" in nodes]
+        assert asked == [STEP, "corosync.outcome"]
+        assert run(world, CHECK if is_watched else report["verdict"]["command"])["retcode"] == 0
+        assert list_writers(world) == ["pve1", "pve2"] and stalls.longest_s <= DOCUMENTED_LIMIT_S
+
+
+def test_the_stopwatch_counts_a_block_and_the_wait_for_a_minion():
+    with open_site() as world:
+        return_lossy(world)
+        world.settle()
+        fault = Fault(world, STEP, lambda world: None)
+        run(world, FAILOVER)
+        assert world.nodes.blocks and fault.stalled_s >= 8
+        world.stopped_minions.add("pve2")
+        began = world.now
+        run(world, "salt-run corosync.status")
+        assert world.now - began >= world.nodes.settings["gather_timeout"]
 
 
 @pytest.mark.parametrize("kind", ["cut", "loss"])
@@ -148,6 +204,7 @@ HARMLESS = {
     "a limit on echoes": lambda world: world.sim.limit_echoes(find_substitute(world)),
     "slow disks": lambda world: world.sim.slow_down(*world.running),
     "a Corosync that pauses": lambda world: world.sim.keep_pausing("pve2", world.nodes.elapsed),
+    "a minion stops": lambda world: world.stopped_minions.add("pve2"),
     "a node dies": lambda world: world.power_off("pve2"),
 }
 

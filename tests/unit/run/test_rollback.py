@@ -310,17 +310,20 @@ def test_a_step_whose_time_was_over_for_a_node_counts_if_it_is_true_at_the_end()
     assert report["done"][0]["ok"] and "not quorate" in report["done"][0]["late"]["pve1"]
 
 
-@pytest.mark.parametrize(("takes", "result"), [(3.5, "reached"), (0.3, "failed")])
-def test_a_link_that_comes_late_is_waited_for_where_nodes_answer_late(takes, result):
-    """At a high load all takes longer; on quick nodes a dead link stays one."""
-    backend = cluster()
-    backend.takes["corosync.step"], backend.cuts = takes, {1: "public"}
+@pytest.mark.parametrize(
+    ("takes", "can_write", "result"), [(3.5, True, "reached"), (0.3, True, "failed"), (3.5, False, "failed")]
+)
+def test_a_link_that_comes_late_is_waited_for_where_nodes_answer_late(takes, can_write, result):
+    """At a high load all takes longer; on quick nodes a dead link stays one. Without writes, none waits."""
+    backend = cluster(nodes=("pve1", "pve2", "pve3"))
+    cut = [("public", "pve3", peer) for peer in ("pve1", "pve2")] if can_write else ["public"]
+    backend.takes["corosync.step"], backend.cuts = takes, {1: cut}
     gather, looks = backend.gather, []
 
     def comes_late():
         looks.append(len(step_calls(backend)))
         if looks.count(1) == 3:
-            backend.sim.dead.discard("public")
+            backend.sim.dead -= {*cut}
         return gather()
 
     backend.gather = comes_late

@@ -43,11 +43,20 @@ class Backend:
         pytest.param([GIVEN_UP, GIVEN_UP, RUNNING], False, ["pve3"], id="another node cannot"),
         pytest.param([RUNNING] * 3, True, NODES, id="the master sees it"),
         pytest.param([RUNNING] * 3, False, [], id="nobody sees one"),
+        pytest.param([RUNNING, RUNNING], True, ["pve1", "pve2"], id="a node that does not answer is left"),
         pytest.param([RUNNING, RUNNING, None], True, [], id="a lost call is repeated first"),
     ],
 )
 def test_a_step_ends_everywhere_once_one_node_gives_it_up(answers, is_hopeless, ended_on):
     backend = Backend(dict(zip(NODES, answers)))
-    StepCall(backend, "run", Step("cluster", 6, "", ""), "pve1", "", NODES).execute(lambda: is_hopeless)
+    StepCall(backend, "run", Step("cluster", 6, "", ""), "pve1", "", NODES).execute(lambda _: is_hopeless)
     assert backend.ended_on == ended_on
     assert (backend.clock < 10) == bool(ended_on)
+
+
+@pytest.mark.parametrize("can_write", [False, True])
+def test_a_node_that_does_not_answer_is_waited_for_only_while_another_can_write(can_write):
+    failed = make_outcome("", 1, "local", "") | {"error": "not seen", "seen": {"writable": can_write}}
+    backend = Backend({"pve1": failed, "pve2": failed})
+    results = StepCall(backend, "run", Step("local", 6, "", ""), "", "", NODES).execute()
+    assert results.keys() == {"pve1", "pve2"} and (backend.clock > 30) == can_write
