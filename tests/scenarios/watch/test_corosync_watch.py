@@ -319,7 +319,8 @@ def test_a_node_that_is_dead_for_days_is_asked_for_more_and_more_rarely(world):
         look(world)
         pauses.append(world.next_check - world.now)
         world.nodes.sleep(max(10, pauses[-1]) - COMMAND_S - 2 * CALL_S)
-    assert pauses == pytest.approx([0, 10, 20, 40, 60], abs=1)
+    # A pause is as long as the node has been silent, and each check waits 5 s for it.
+    assert pauses == pytest.approx([0, 15, 34, 60, 60], abs=1)
 
 
 def test_a_suspicion_lives_from_look_to_look(world, monkeypatch):

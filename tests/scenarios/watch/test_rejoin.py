@@ -98,7 +98,7 @@ def test_a_master_that_has_lost_its_cache_brings_the_node_back_too():
 def test_a_node_that_a_change_of_the_timers_has_skipped_comes_back():
     with open_watched_cluster("recommended/3", protect=True) as line:
         line.world.pillar["watch"]["boot_grace"] = 0
-        line.cut_power(ring1=NEVER, pve3=120)
+        line.cut_power(ring0=10, ring1=NEVER, pve3=120)  # ring0 counts its pongs until after the first check
         line.watch(119)
         assert "watch-lift-timers" in list_codes(line)
         line.watch(240)
