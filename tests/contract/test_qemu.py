@@ -19,8 +19,8 @@ from pve_corosync.verification.receives import check_moved_disks
 from tests.support.fakes._pve_world import until
 from tests.support.fakes.qemu_node import Target, end_task
 
-QEMU, IMG, IO = programs = [*map(shutil.which, ("qemu-system-x86_64", "qemu-img", "qemu-io"))]
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not all(programs), reason="QEMU is not installed")]
+QEMU, IMG, IO = "qemu-system-x86_64", "qemu-img", "qemu-io"
+pytestmark = pytest.mark.nightly
 
 
 class Vm:
