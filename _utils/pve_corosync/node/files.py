@@ -111,6 +111,12 @@ def read_text(path: str) -> str:
     return (read(path) or b"").decode("latin-1")
 
 
+def read_sockets(table: str) -> str:
+    """Return a table of ``/proc/net``. Of a huge one, return the first rows: TCP's listeners come first."""
+    data = read(path(f"/proc/net/{table}"), MAX_FILE) or b""
+    return data[: data.rfind(b"\n") + 1].decode("latin-1")
+
+
 def boot_id() -> str:
     """Return which boot of this machine it is; the kernel makes a new id at each."""
     return read_text(path("/proc/sys/kernel/random/boot_id")).strip()

@@ -105,7 +105,7 @@ def _wait_for_certificate(before: ServedCertificate, old_workers: set[str]) -> N
 
 
 def _find_listener() -> str | None:
-    tables = (files.read_text(files.path(f"/proc/net/{name}")) for name in ("tcp", "tcp6"))
+    tables = map(files.read_sockets, ("tcp", "tcp6"))
     return next(filter(None, (system.find_listener(table, PORT) for table in tables)), None)
 
 

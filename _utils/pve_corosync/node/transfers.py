@@ -65,8 +65,7 @@ def find_imports(table: ProcessTable) -> dict[Process, Transfer]:
 
 def list_listeners() -> set[int]:
     """Return the inodes of the sockets that listen where a live migration would arrive."""
-    tables = [files.read_text(files.path(f"/proc/net/{name}")) for name in ("unix", "tcp", "tcp6")]
-    return find_migration_listeners("".join(tables))
+    return find_migration_listeners("".join(map(files.read_sockets, ("unix", "tcp", "tcp6"))))
 
 
 def find_vms(table: ProcessTable) -> dict[Process, Transfer]:
