@@ -39,7 +39,7 @@ guest-disks-missing/storage-replica | guest {guest} has disks on {unreadable:and
 guest-disks-unknown | it is not known whether the guests of {node} have their disks: {why}
     -> on {node}: pvesm status
 guest-disks-receiving | {node} has {guests:guest|guests} {guests:and}, and still waits for the rest of a replication into {guests:its|their} disks. When that connection ends, Proxmox VE rolls the disks back, even while they are in use
-disk-half-written | VM {guest} is down, although Proxmox VE shows it as running: its migration to {node} was cut off, and left {volumes:and} half written. Do not end its QEMU, or HA boots that. First roll back to the last replication
+disk-half-written | VM {guest} is down, although Proxmox VE shows it as running: its migration to {node} was cut off, and left {volumes:and} half written. Do not end its QEMU, or HA boots that. An armed watch keeps its replication disabled until the watch or this command ends the QEMU. First roll back to the last replication
 disk-half-written/no-snapshot | VM {guest} is down, although Proxmox VE shows it as running: its migration to {node} was cut off, and may have left {volumes:and} half written. No snapshot from before the migration was found. Do not end its QEMU, or HA boots that
     -> return the VM to its old node, or restore a backup under a new VMID; see "A half-written disk" in guests.md in the manual
 disk-move-failed | after a failed move of {drive}, VM {guest} on {node} writes to {path}, but its configuration names {volume}. If the VM stops or migrates, it loses all that it has written since. Move the disk again now, to a third STORAGE

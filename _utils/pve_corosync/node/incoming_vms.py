@@ -19,9 +19,10 @@ from pve_corosync.node.processes import Process
 from pve_corosync.node.qemu import query
 from pve_corosync.node.transfer_peers import TransferPeer, read_etc_pve
 from pve_corosync.node.wait import poll_until
-from pve_corosync.tools import guests, storage, zfs
+from pve_corosync.tools import guests, pve, zfs
 from pve_corosync.tools.connections import Connection
-from pve_corosync.tools.qemu import DRIVE_PREFIX
+from pve_corosync.tools.corosync import OutputError
+from pve_corosync.tools.qemu import DRIVE_PREFIX, locate_drives
 from pve_corosync.tools.transfers import MIGRATION_PORTS
 
 log = logging.getLogger(__name__)
@@ -30,6 +31,9 @@ log = logging.getLogger(__name__)
 CLOCK_SKEW_S = 60
 #: seconds for QEMU to exit, which includes freeing the VM's memory.
 END_TIMEOUT = 30.0
+ZVOLS = "/dev/zvol/"
+#: has a file for each QEMU with half-written disks, with the replication jobs that were disabled for it.
+PAUSED_JOBS = f"{files.RUN_DIR}/paused-jobs"
 
 
 def choose_connection(qemu: Process, login: dict[str, Any], table: list[Connection]) -> Connection:
@@ -95,26 +99,31 @@ def find_half_written(qemu: Process, guest: str) -> dict[str, str]:
     :returns: ``{volume: the ZFS snapshot to roll it back to, or "" if none is known}``.
     :raises files.Failed: QEMU does not answer, or ``/etc/pve`` cannot be read.
     """
-    drives = [row["id"].removeprefix(DRIVE_PREFIX) for row in query(guest, "query-block-exports")]
-    if not drives:
+    if not (drives := _find_written_drives(qemu, guest)):
         return {}
     disks = guests.map_disks(read_etc_pve(f"nodes/{files.host()}/qemu-server/{guest}.conf") or "")
-    pools = storage.parse_pools(read_etc_pve("storage.cfg") or "")
-    damaged = {}
-    for volume in (disks.get(drive, drive) for drive in drives):
-        name, _, image = volume.partition(":")
-        is_zfs = name in pools and pools[name]["type"] == "zfspool"
-        snapshot = _find_rollback(f"{pools[name]['place']}/{image}", qemu) if is_zfs else ""
-        if snapshot is not None:
-            damaged[volume] = snapshot
-    return damaged
+    return {disks.get(drive, drive): snapshot for drive, snapshot in drives.items()}
 
 
-def _find_rollback(dataset: str, qemu: Process) -> str | None:
+def _find_written_drives(qemu: Process, guest: str) -> dict[str, str]:
+    """Return ``{drive: snapshot or ""}`` of the exported disks, except replicas that are unchanged.
+
+    QEMU is asked for their locations, because a disk that is not replicated may get another name here.
+    """
+    drives = [row["id"].removeprefix(DRIVE_PREFIX) for row in query(guest, "query-block-exports")]
+    paths = locate_drives(query(guest, "query-block")) if drives else {}
+    snapshots = {drive: _find_rollback(paths.get(drive, ""), qemu) for drive in drives}
+    return {drive: snapshot for drive, snapshot in snapshots.items() if snapshot is not None}
+
+
+def _find_rollback(path: str, qemu: Process) -> str | None:
     """Return a replica's snapshot from before the migration; "" if none is known; None if it is unchanged.
 
     The newest snapshot will not do, because this node replicates the VM once HA has recovered it here.
     """
+    if not path.startswith(ZVOLS):
+        return ""
+    dataset = path.removeprefix(ZVOLS)
     before = time.time() - qemu.age + CLOCK_SKEW_S
     try:
         if not (snapshot := zfs.find_rollback_snapshot(storages.read_snapshots(), dataset, before)):
@@ -124,6 +133,50 @@ def _find_rollback(dataset: str, qemu: Process) -> str | None:
     except files.Failed as exc:
         log.warning("the state of %s is not known: %s", dataset, exc)
         return ""
+
+
+def pause_replication(qemu: Process, guest: str) -> None:
+    """Disable the replication jobs of a VM with half-written disks, until :func:`end_vm` ends its QEMU.
+
+    The old node has the intact disks, and usually boots again by itself. A job would overwrite them there,
+    and then delete the snapshot for the rollback here (``replicate`` in PVE/Replication.pm).
+    """
+    note = _locate_note(qemu, guest)
+    for job, row in _list_jobs(guest).items():
+        if row["enabled"] and qemu.is_running():
+            files.write_json(note, [*(files.read_json(note) or ()), job])
+            log.warning("disabling the replication job %s, whose VM has a half-written disk", job)
+            subprocesses.output(["pvesr", "disable", job])
+
+
+def _resume_replication(qemu: Process, guest: str) -> None:
+    if paused := files.read_json(note := _locate_note(qemu, guest)):
+        for job in _list_jobs(guest):
+            if job in paused:
+                subprocesses.output(["pvesr", "enable", job])
+        files.remove(note)
+
+
+def _locate_note(qemu: Process, guest: str) -> str:
+    return files.path(f"{PAUSED_JOBS}/{guest}-{qemu.pid}")
+
+
+def _list_jobs(guest: str) -> dict[str, dict]:
+    try:
+        jobs = pve.pvesr_list(subprocesses.output(["pvesr", "list"]))
+    except OutputError as exc:
+        raise files.Failed(str(exc)) from None
+    return {job: row for job, row in jobs.items() if job.startswith(f"{guest}-")}
+
+
+def _restore_replicas(qemu: Process, guest: str) -> None:
+    """Discard the migration's writes to the replicas of a VM that is elsewhere, before HA can boot them.
+
+    The next replication would discard them too. Without ``-r``, ZFS refuses if that has already arrived.
+    """
+    for snapshot in filter(None, _find_written_drives(qemu, guest).values()):
+        if (result := subprocesses.run(["zfs", "rollback", snapshot], END_TIMEOUT)).rc != 0:
+            log.warning("the replica was not rolled back to %s: %s", snapshot, result.complaint)
 
 
 def end_vm(qemu: Process, guest: str, owner: str) -> None:
@@ -137,13 +190,16 @@ def end_vm(qemu: Process, guest: str, owner: str) -> None:
     :raises files.Failed: QEMU no longer reports that it waits, or is still running after the timeout.
     """
     is_waiting = _is_waiting(guest)
-    if not qemu.is_running():  # ``qm`` would stop the QEMU of the next migration
+    if not qemu.is_running():
         return
     if not is_waiting:
         raise files.Failed(f"the QEMU of VM {guest} was not ended: it no longer reports the state inmigrate")
     log.info("ending the QEMU of VM %s (pid %s), whose migration has ended", guest, qemu.pid)
+    _resume_replication(qemu, guest)
     if owner == files.host():
         qemu.send_signal(signal.SIGTERM)
     else:
-        subprocesses.output(["qm", "stop", guest, "--skiplock", "--migratedfrom", owner], END_TIMEOUT)
+        _restore_replicas(qemu, guest)
+        if qemu.is_running():  # or ``qm`` would stop the QEMU of the next migration
+            subprocesses.output(["qm", "stop", guest, "--skiplock", "--migratedfrom", owner], END_TIMEOUT)
     poll_until(lambda: processes.describe_survivors([qemu]), END_TIMEOUT)

@@ -124,10 +124,7 @@ def end_orphans(test: bool = False) -> tuple[list[Stall], list[Stall]]:
     for process, stall in _examine_samples(others, transfers.find_imports).items():
         if is_orphaned_import(stall):
             orphans[process] = stall
-    ended = {process: stall for process, stall in orphans.items() if not stall.get("half_written")}
-    if not test:
-        _end_transfers(ended)
-    return [*ended.values()], [stall for process, stall in orphans.items() if process not in ended]
+    return _end_transfers(orphans, test)
 
 
 def count_orphans() -> int | None:
@@ -159,31 +156,36 @@ def end_stranded(
         time.sleep(SUSPECT_S / 2)
         samples = _take_samples(transfers.find_transfers)
     stalls = _examine_samples(samples, transfers.find_transfers)
-    ended = {process: stall for process, stall in stalls.items() if _is_stranded(stall, given_up)}
-    if not test:
-        _end_transfers(ended)
-    left = [stall for process, stall in stalls.items() if process not in ended]
-    return [*ended.values()], [*filter(_is_listed, left)]
+    stranded = {process: stall for process, stall in stalls.items() if _is_stranded(stall, given_up)}
+    ended, left = _end_transfers(stranded, test)
+    return ended, left + [
+        stall for process, stall in stalls.items() if process not in stranded and _is_listed(stall)
+    ]
 
 
-def _end_transfers(stalls: dict[Process, Stall]) -> None:
+def _end_transfers(stalls: dict[Process, Stall], test: bool) -> tuple[list[Stall], list[Stall]]:
     """End transfers. The QEMUs come last, because they may take long, and endanger no disk meanwhile.
 
-    :raises files.Failed: Some could not be ended. All others have been ended by then.
+    :returns: ``(ended, left)``. A QEMU with half-written disks is left, and its VM's replication is paused.
+    :raises files.Failed: That has failed for some. All others have been dealt with by then.
     """
     errors = []
-    for process in sorted(stalls, key=lambda process: is_incoming_vm(stalls[process])):
+    for process in () if test else sorted(stalls, key=lambda process: is_incoming_vm(stalls[process])):
         try:
             _end_transfer(process, stalls[process])
         except files.Failed as exc:
             errors.append(str(exc))
     if errors:
-        raise files.Failed(f"{'; '.join(errors)} ({len(stalls) - len(errors)} of {len(stalls)} were ended)")
+        raise files.Failed(f"{'; '.join(errors)} ({len(errors)} of {len(stalls)} have failed)")
+    left = [stall for stall in stalls.values() if stall.get("half_written")]
+    return [stall for stall in stalls.values() if stall not in left], left
 
 
 def _end_transfer(process: Process, stall: Stall) -> None:
     if stall["kind"] == "send":
         transfers.end_send(process)
+    elif stall.get("half_written"):
+        incoming_vms.pause_replication(process, stall["guest"])
     elif is_incoming_vm(stall):
         incoming_vms.end_vm(process, stall["guest"], stall["peer"])
     else:
@@ -196,7 +198,7 @@ def _is_listed(stall: Stall) -> bool:
 
 def _is_stranded(stall: Stall, given_up: Collection[str] | None) -> bool:
     if not stall["job"]:
-        return is_orphaned_import(stall) and not stall.get("half_written")
+        return is_orphaned_import(stall)
     if stall["cause"] == "orphaned" or given_up is None or stall["peer"] in given_up:
         return True
     settings = datacenter.settings(read_etc_pve("datacenter.cfg") or "")

@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import json
 import shutil
 import signal
 import time
@@ -12,6 +13,7 @@ import pytest
 from pve_corosync.cluster import response_schemas
 from pve_corosync.node import incoming_vms, processes, stalled_transfers, transfers
 from pve_corosync.node.import_scan import ImportScan
+from pve_corosync.texts import MAX_FILE
 from salt.exceptions import CommandExecutionError
 
 from tests.support.fakes.qemu_node import UNIX, Target
@@ -243,16 +245,34 @@ def test_a_qemu_that_cannot_be_ended_keeps_no_hanging_replication_alive(node):
 # ---- a disk that the migration was writing
 
 DISK = "tank:vm-100-disk-0"
+ZVOL = "/dev/zvol/tank/data/vm-100-disk-0"
+#: ``pvesr list``, ``enable`` and ``disable``. Each file in ``jobs`` says whether its job is enabled.
+PVESR = """
+cd "$WORLD/root/jobs"
+case $1 in
+list) echo "JobID Target Schedule Rate Enabled"
+    for id in *; do echo "$id local/pve2 */15 - $(cat $id)"; done ;;
+enable) [ -e $2 ] && echo yes >$2 ;;
+disable) [ -e $2 ] && echo no >$2 ;;
+esac
+"""
+JOBS = {"100-0": "yes", "100-1": "yes", "100-2": "no", "1000-0": "yes"}
+
+
+def read_jobs(node):
+    return {path.name: path.read_text().strip() for path in (node.root / "jobs").iterdir()}
 
 
 def name_snapshot(seconds_after_start):
     return f"tank/data/vm-100-disk-0@__replicate_100-0_{int(time.time()) - AGE + seconds_after_start}__"
 
 
-def start_mirror(node, snapshots, owner="pve1", volume=DISK):
+def start_mirror(node, snapshots, owner="pve1", volume=DISK, path=ZVOL):
     """Start a QEMU that exports its disk. ZFS has writes since the first snapshot, and none since another."""
     node.place_vm(owner, f"scsi0: {volume},size=8G\nscsi1: nas:100/vm-100-disk-1.raw\n")
-    node.file("etc/pve/storage.cfg", "zfspool: tank\n\tpool tank/data\n\nlvmthin: thin\n\tvgname pve\n")
+    node.tool("pvesr", PVESR)
+    for job, enabled in JOBS.items():
+        node.file(f"jobs/{job}", enabled)
     node.file("snapshots", "".join(f"{name}\n" for name in snapshots))
     node.file("written", "65536\n")
     first = "".join(snapshots[:1]).partition("@")[2]
@@ -262,6 +282,8 @@ def start_mirror(node, snapshots, owner="pve1", volume=DISK):
     qemu = node.start_qemu()
     export = '[{"node-name": "#block143", "shutting-down": false, "type": "nbd", "id": "drive-scsi0"}]'
     node.file("run/qemu-server/100.query-block-exports", export)
+    blocks = [{"device": "drive-scsi0", "inserted": {"node-name": "#block143", "file": path}}]
+    node.file("run/qemu-server/100.query-block", json.dumps(blocks))
     return qemu
 
 
@@ -273,8 +295,38 @@ def test_the_qemu_of_a_recovered_vm_is_left_until_its_replica_is_rolled_back(nod
     answer = node.salt[function]()
     assert not answer["ended"] and qemu.poll() is None and stalled_transfers.count_orphans() == 1
     assert [stall["half_written"] for stall in answer["left"]] == [{DISK: snapshots[0]}]
+    assert not node.calls("zfs rollback")
     node.file("written", "0\n")
     assert node.salt[function]()["ended"] and qemu.poll() == -signal.SIGTERM
+
+
+@pytest.mark.parametrize("function", ["pvesr.end_stalled", "pvesr.end_orphans"])
+@pytest.mark.parametrize("remedy", ["rollback", "back to the old node"])
+def test_a_half_written_disk_is_not_replicated_over_the_intact_one(node, function, remedy):
+    qemu = start_mirror(node, [name_snapshot(-5)])
+    assert node.salt[function](test=True)["left"] and read_jobs(node) == JOBS
+    for _ in range(2):
+        node.salt[function]()
+        assert read_jobs(node) == JOBS | {"100-0": "no", "100-1": "no"}
+    if remedy == "rollback":
+        node.file("written", "0\n")
+    else:
+        node.place_vm("pve2")
+    assert node.salt[function]()["ended"] and qemu.poll() == -signal.SIGTERM
+    assert read_jobs(node) == JOBS
+
+
+def test_the_qemu_stays_until_its_jobs_are_enabled_again_or_deleted(node):
+    qemu = start_mirror(node, [name_snapshot(-5)])
+    node.salt["pvesr.end_orphans"]()
+    node.file("written", "0\n")
+    node.tool("pvesr", f'[ "$1" != enable ] || exit 2{PVESR}')
+    with pytest.raises(CommandExecutionError, match="pvesr enable 100-0"):
+        node.salt["pvesr.end_orphans"]()
+    assert qemu.poll() is None
+    node.tool("pvesr", PVESR)
+    (node.root / "jobs/100-0").unlink()
+    assert node.salt["pvesr.end_orphans"]()["ended"] and read_jobs(node)["100-1"] == "yes"
 
 
 @pytest.mark.parametrize("case", ["no replica", "not ZFS", "a snapshot of the user", "zfs fails"])
@@ -282,16 +334,42 @@ def test_the_qemu_of_a_recovered_vm_is_left_if_no_rollback_is_known(node, case):
     snapshots = [] if case == "no replica" else [name_snapshot(-5)]
     snapshots += ["tank/data/vm-100-disk-0@mine"] * (case == "a snapshot of the user")
     volume = "thin:vm-100-disk-0" if case == "not ZFS" else DISK
-    qemu = start_mirror(node, snapshots, volume=volume)
+    qemu = start_mirror(
+        node, snapshots, volume=volume, path=ZVOL if volume == DISK else "/dev/pve/vm-100-disk-0"
+    )
     if case == "zfs fails":
         node.tool("zfs", "exit 1")
     assert [stall["half_written"] for stall in node.salt["pvesr.end_stalled"]()["left"]] == [{volume: ""}]
     assert qemu.poll() is None
 
 
-def test_a_half_written_replica_does_not_keep_the_qemu_of_a_vm_that_runs_elsewhere(node):
-    qemu = start_mirror(node, [name_snapshot(-5)], owner="pve2")
+@pytest.mark.parametrize("owner", ["pve1", "pve2"])
+def test_an_old_copy_that_the_migration_has_not_written_is_never_rolled_back(node, owner):
+    start_mirror(node, [name_snapshot(-9000)], owner, path=ZVOL.replace("disk-0", "disk-1"))
+    left = node.salt["pvesr.end_orphans"]()["left"]
+    assert [stall["half_written"] for stall in left] == [{DISK: ""}] * (owner == "pve1")
+    assert not node.calls("zfs rollback")
+
+
+@pytest.mark.parametrize("is_refused", [False, True])
+def test_the_replica_of_a_vm_that_is_elsewhere_is_rolled_back_before_its_qemu_is_ended(node, is_refused):
+    snapshot = name_snapshot(-5)
+    qemu = start_mirror(node, [snapshot], owner="pve2")
+    if is_refused:
+        zfs = node.bin / "zfs"
+        zfs.write_text(zfs.read_text().replace("list*)", "rollback*) exit 1 ;; list*)"))
+    assert node.salt["pvesr.end_orphans"](test=True)["ended"] and not node.calls("zfs rollback")
     assert node.salt["pvesr.end_orphans"]()["ended"] and qemu.poll() == -signal.SIGTERM
+    changes = [call for call in node.calls() if call.startswith(("zfs rollback", "qm", "pvesr"))]
+    assert changes == [f"zfs rollback {snapshot}", "qm stop 100 --skiplock --migratedfrom pve2"]
+
+
+def test_nothing_is_rolled_back_under_a_qemu_that_no_longer_waits(node):
+    start_mirror(node, [name_snapshot(-5)], owner="pve2")
+    node.file("run/qemu-server/100.states", "inmigrate paused")
+    with pytest.raises(CommandExecutionError, match="VM 100"):
+        node.salt["pvesr.end_orphans"]()
+    assert not node.calls("zfs rollback")
 
 
 # ---- the search
@@ -311,6 +389,11 @@ def test_a_qemu_that_does_not_listen_for_a_migration_is_no_transfer(node, table,
     node.place_vm("pve1")
     qemu = node.start_qemu(table=table, row=row)
     assert list_transfers() == [] and node.spares(qemu) and not node.calls("ss")
+
+
+def test_a_flood_of_connections_neither_fails_the_search_nor_hides_a_qemu(node):
+    node.start_qemu(table="tcp", row=TCP + TCP_CONNECTED.format(inode=0) * (MAX_FILE // 100))
+    assert list_transfers() == [("receive", "100", "")]
 
 
 def test_a_stale_pid_file_does_not_give_a_qemu_another_vmid(node):
