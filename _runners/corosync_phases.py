@@ -101,7 +101,7 @@ def move_primary(
 
     This is one phase of ``corosync.failover``. It rewrites ``/etc/hosts`` on all nodes, and has the running
     pmxcfs publish each new address. Nothing is restarted. It continues when every online node shows the
-    addresses, and fails if that takes more than 30 s. Then it reloads the services that cache addresses.
+    addresses, and fails if that takes more than 30 s. Then it reloads pve-firewall.
     Last, it removes a backup link that has waited for the names.
 
     layout

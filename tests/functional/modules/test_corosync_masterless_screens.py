@@ -31,6 +31,7 @@ def test_a_finished_console_names_the_next_node_first(pair, deaf):
         screen(pair, "status"),
         screen(pair, "apply", "degraded", degraded=True, patience=0.2),
         screen(pair, "plan", "degraded", degraded=True),
+        screen(pair, "failover", "degraded", patience=0.2),
     ):
         assert again[:2] == first[:2]
     ret = pair.state("corosync.ring_layout", "links", layout="degraded", degraded=True, patience=0.2)
