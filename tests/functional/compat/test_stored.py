@@ -252,6 +252,9 @@ def test_a_check_that_an_earlier_release_stored_is_not_repeated(pair):
     shutil.rmtree(pair.one.root / "run/pve-corosync")  # the run is over
     (pair.one.root / "var/lib/pve-corosync/undo.json").unlink()
     put(pair.one.pve / ".members", members())
+    note = pair.one.root / "var/lib/pve-corosync/proof.json"  # it is of the same file without encryption
+    digest = pair.call("corosync.facts")["local"]["sha256"]
+    note.write_text(json.dumps(json.loads(note.read_text()) | {"sha256": digest}))
     assert pair.state("corosync.ring_layout", "links")["result"] is True
     assert pair.one.calls("ssh ") == [], "without the note, all nodes are asked"
 
