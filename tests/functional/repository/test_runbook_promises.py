@@ -132,12 +132,10 @@ def test_the_journal_lists_ten_runs_unless_more_are_asked_for(site):
     assert len(site.type("salt-run corosync.journal last=50")["runs"]) == 11
 
 
-def test_other_code_is_accepted_with_quorum_while_a_link_is_down():
+def test_other_code_is_replaced_with_quorum_while_a_link_is_down():
     with build_site(DESIGNS["minimum"]) as site:
-        site.world.master_fields["code"] = {"core": "new"}
+        site.world.miss_upgrade("pve2")
         set_down(site, "lan")
         report = site.type(FAILOVER)
-        assert report["result"] == "reached"
-        assert {item["severity"] for item in report["findings"] if item["code"] == "code-differs"} == {
-            "warning"
-        }
+        assert report["result"] == "reached" and not site.world.nodes.outdated
+        assert "code-differs" not in {item["code"] for item in report["findings"]}

@@ -107,7 +107,9 @@ def test_the_master_removes_the_backup_link_after_replication_and_reports_six_ph
         assert run(world, FAILBACK)["result"] == "already"
 
 
-@pytest.mark.parametrize("line", ["salt-run corosync.apply", "salt-call --local corosync.apply nominal"])
+@pytest.mark.parametrize(
+    "line", ["salt-run corosync.apply nominal", "salt-call --local corosync.apply nominal"]
+)
 def test_a_change_of_only_the_links_moves_the_traffic_once_and_ends_at_the_layout(line):
     with open_site() as world:
         fail_over_and_repair(world, "private")

@@ -54,7 +54,7 @@ def test_a_member_that_the_pillar_lacks_is_reported_by_event_and_metric_until_it
 def test_a_name_on_a_network_that_the_pillar_lacks_hides_no_wrong_pillar():
     sequence = Sequence.parse(
         """guide/3/generated: add_ring public; operator; renumber private; the minion of pve3 stops;
-        the last command is repeated; the minion of pve3 starts"""
+        highstate on pve1; highstate on pve2; the minion of pve3 starts"""
     )
     with build_world(sequence) as world:
         player = Player(world, sequence, lambda text, reports=(): None)

@@ -48,7 +48,7 @@ KNOWN_FAILURES = {
     ),
     "a node has missed a renumbering, and its old network fails": KnownFailure(
         """guide/3/generated: add_ring public; operator; renumber private; the minion of pve3 stops;
-        the last command is repeated; the minion of pve3 starts; private fails; the watch checks""",
+        highstate on pve1; highstate on pve2; the minion of pve3 starts; private fails; the watch checks""",
         "watch: it did not end this: traffic: names of pve1-pve3 is on private, which is down, "
         "though public works",
         "The pillar no longer has that network. The watch warns that it cannot test it, and applies no edit.",
