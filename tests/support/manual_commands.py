@@ -37,4 +37,5 @@ def read_commands(page):
 def read_guide_steps():
     """Return this project's commands in the table that sets them beside the procedure by hand."""
     lines = read_commands("docs/commands.md")["By hand, and here"]
-    return [line for line in lines if line.startswith("salt")]
+    rows = "".join(re.findall(r"(?m)^\|.*", (REPO / "docs/commands.md").read_text(encoding="utf-8")))
+    return [line for line in lines if line.startswith("salt") and f"`{line}`" in rows]
