@@ -282,17 +282,24 @@ def test_it_does_so_between_the_master_and_a_console_which_share_no_journal(rent
 
 
 @pytest.mark.parametrize(
-    ("command", "error"), [(f"{FAILOVER} avoid-private-via-public", None), (FAILOVER, Interrupted)]
+    ("command", "error", "failing", "names"),
+    [
+        (f"{FAILOVER} avoid-private-via-public", None, ALL, {"private"}),
+        (f"{FAILOVER} avoid-private-via-public", None, ["pve1"], {"private", "public"}),
+        (FAILOVER, Interrupted, [], {"private"}),
+    ],
 )
-def test_status_does_not_give_up_a_failover_that_the_operator_still_wants(rent, command, error):
+def test_status_does_not_give_up_a_failover_that_the_operator_still_wants(
+    rent, command, error, failing, names
+):
     """No network has failed: one failover is for work and fails, and the other is only interrupted."""
     world = rent("no firewall")
     if error:
         stop_at_change(world, 4, error)
-    else:
-        world.nodes.returns["pve_node.publish_address", "pve1"] = "ERROR: no peer answers"
+    for name in failing:
+        world.nodes.returns["pve_node.publish_address", name] = "ERROR: no peer answers"
     assert world.type(command)[0]["retcode"]
-    assert find_names(world) == {"private"}
+    assert find_names(world) == names
 
     assert world.ask_status()["command"] == command
 
