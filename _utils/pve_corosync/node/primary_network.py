@@ -79,6 +79,8 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
         result["notes"] += [format_message(key, sources=sources)] if sources else []
     if test:
         return result
+    if new != old:
+        write_guard.check_address(wanted[name])
     access.apply()
     if access.move and access.is_filtering:
         _await_admission(wanted, replace(guard, admission=Admission.FILTERED))

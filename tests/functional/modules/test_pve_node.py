@@ -4,7 +4,7 @@ import time
 
 import pytest
 from pve_corosync.adapters import salt_module
-from pve_corosync.node import data_network, primary_network, services
+from pve_corosync.node import data_network, primary_network, services, write_guard
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes._pve_world import World
@@ -190,6 +190,15 @@ def test_a_call_that_fails_or_hangs_names_the_tasks_that_a_restart_would_endange
     answer = node.salt["pve_node.publish_address"](ADDRESSES)
     assert error in answer["error"] and answer["tasks"] == [backup]
     assert not node.calls("systemctl re")
+
+
+def test_the_hosts_file_stays_if_the_write_guard_has_seen_the_new_network_fail(node, monkeypatch):
+    record = {"failed": 1.0, "address": ADDRESSES["pve1"], "network": "public"}
+    monkeypatch.setattr(type(write_guard.GUARD), "read_record", lambda _self: record)
+    assert node.salt["pve_node.names"](ADDRESSES, test=True)["changed"]
+    with pytest.raises(CommandExecutionError, match="public has failed"):
+        node.salt["pve_node.names"](ADDRESSES)
+    assert node.hosts.read_text() == HOSTS
 
 
 def test_publish_is_refused_where_it_would_harm(node):
