@@ -194,7 +194,7 @@ class _Peers:
     def report(self) -> list[Finding]:
         """Add a report row for the peers that changed something or failed, and return their errors.
 
-        These peers were asked to move their names, renew their certificates and reload their services.
+        These peers were asked to move their names, check their certificates and reload their services.
         """
         run = self.run
         if nodes := sorted({*self.changed, *self.problems}):

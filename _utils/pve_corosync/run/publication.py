@@ -36,14 +36,20 @@ def publish_addresses(run: Run, observed: Cluster, nodes: Sequence[str]) -> list
     readers = sorted({*phases.list_online(run.request.view(observed)), *answers})
     pending = {name: wanted[name] for name in answers}
     stale: dict[str, list[str]] = {}
+    refused_again: dict[str, str] = {}
     while pending:
         observed = run.backend.gather()[0]
         stale = phases.find_stale_readers(observed, readers, pending)
         if not stale or run.backend.elapsed() >= end:
             break
         run.backend.sleep(PAUSE_S)
-        answers |= run.ask([*stale], PUBLISH, call)[0]
-    problems = [_describe_refusal(run, name, error) for name, error in refusals.items()]
+        repeated, refused_again = run.ask([*stale], PUBLISH, call)
+        answers |= repeated
+    # A restart would publish the address in spite of the node's own checks, so report their refusal instead.
+    for name in stale.keys() & refused_again.keys() & {*phases.list_online(observed)}:
+        refusals[name] = refused_again[name]
+        del stale[name]
+    problems = [_describe_refusal(run, name, error) for name, error in sorted(refusals.items())]
     problems += [_describe_stale(observed, name, wanted[name], stale[name], answers[name]) for name in stale]
     row["ok"] = not problems
     row["nodes"] |= texts_by_node(problems)

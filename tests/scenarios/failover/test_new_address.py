@@ -111,6 +111,21 @@ def test_no_restart_is_advised_for_a_node_that_has_stopped_answering(site):
     assert not any("systemctl" in item["remedy"] for item in errors)
 
 
+def test_no_restart_is_advised_for_a_node_that_has_begun_to_refuse_its_address(site):
+    refusal = "private has failed since Corosync began to send on it"
+    site.sim.daemons["pve3"].ignores_address = True
+    publish = site.backend.pve_node_publish_address
+
+    def refuse_later(name, **arguments):
+        site.backend.returns[PUBLISH, name] = refusal
+        return publish(name, **arguments)
+
+    site.backend.pve_node_publish_address = refuse_later
+    (error,) = list_errors(WAYS["master"](site))
+    assert (error["data"]["node"], error["data"].get("error")) == ("pve3", refusal)
+    assert "restart" not in error["remedy"]
+
+
 def test_a_skipped_node_need_not_confirm(site):
     site.world.power_off("pve3")
     site.world.settle()
