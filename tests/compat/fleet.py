@@ -34,6 +34,8 @@ def main(folder, release, can_sync):
         if fun == "cp.hash_file":
             served = (REPO / kwarg["path"].removeprefix("salt://")).read_bytes()
             value = {"hsum": hashlib.sha256(served).hexdigest(), "hash_type": "sha256"}
+        elif fun == "state.show_top":
+            value = {"base": ["corosync"]}
         elif fun == "saltutil.sync_all":
             value = {} if can_sync else "No space left on device"
         elif fun == "saltutil.refresh_modules":

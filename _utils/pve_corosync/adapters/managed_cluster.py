@@ -234,12 +234,19 @@ class ManagedCluster(MasterRunBackend):
 
         A sync deletes the code from a node to which the master serves none. So each node asks the file server
         for the hash of the file that tells the release: the package's archive, or else its ``__init__.py``.
+        A sync reads only the environments of the node's top files, so these must include the master's.
         """
         folder = Path(__file__).parents[1]
         path = next(path for name in ("__code__.zip", "__init__.py") if (path := folder / name).exists())
         call = {"path": f"salt://_utils/pve_corosync/{path.name}", "saltenv": self.master.saltenv or None}
-        answers = self.call_nodes(names, "cp.hash_file", call, self.settings["gather_timeout"])
-        return [name for name in names if _is_hash_of(path, answers.get(name, {}).get("return"))]
+        wait = self.settings["gather_timeout"]
+        answers = self.call_nodes(names, "cp.hash_file", call, wait)
+        served = [name for name in names if _is_hash_of(path, answers.get(name, {}).get("return"))]
+        # This call compiles the pillar, which a sync does not need. So its failure withholds no sync.
+        answers = self.call_nodes(served, "state.show_top", {"concurrent": True, "queue": False}, wait)
+        tops = {name: top for name, row in answers.items() if isinstance(top := row.get("return"), dict)}
+        saltenv = self.master.saltenv or "base"
+        return [name for name in served if name not in tops or saltenv in (tops[name] or ["base"])]
 
     def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
         if minion not in self.master.accepted([minion], "list"):

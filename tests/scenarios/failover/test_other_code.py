@@ -42,11 +42,15 @@ def serve_another_release(world):
     world.nodes.served = world.nodes.served.with_name("commands.py")
 
 
+def assign_another_environment(world):
+    world.nodes.top = {"dev": ["users"]}
+
+
 def fail_to_sync(world):
     world.nodes.returns[SYNC, "pve2"] = "No space left on device"
 
 
-OBSTACLES = [serve_nothing, serve_another_release, fail_to_sync]
+OBSTACLES = [serve_nothing, serve_another_release, assign_another_environment, fail_to_sync]
 
 
 @pytest.mark.parametrize("keeps_link", [True, False], ids=["a link stays down", "no link is down afterwards"])
@@ -62,6 +66,12 @@ def test_in_an_outage_the_sync_follows_the_links_and_precedes_the_names(world, k
         < world.called.index(SYNC)
         < world.called.index("pve_node.names")
     )
+
+
+@pytest.mark.parametrize("top", [{}, {"dev": ["users"], "base": ["corosync"]}])
+def test_a_node_is_synced_if_any_of_its_environments_has_the_code(world, top):
+    world.nodes.top = top
+    assert world.run("corosync.failover")["result"] == "reached" and list_synced(world) == [["pve2"]]
 
 
 def test_a_planned_failover_syncs_first_and_leaves_the_pillar_alone(world):

@@ -80,6 +80,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         self.pongs = {}  # of count_pongs
         self.outdated = set()  # the nodes that have missed an upgrade; see ``Scenario.miss_upgrade``
         self.served = CORE / "__init__.py"  # the file that the master serves under that name, or None
+        self.top = {"base": ["corosync"]}  # what the top files assign to each node; only base has the code
         self.unsynced = set()  # the nodes that lack this project's code
         self.checked_at = {}  # node -> when the watch asked it last
         self.pillars = None  # the world's ``NodePillars``
@@ -189,9 +190,13 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
             return ""
         return {"hsum": hashlib.sha256(self.served.read_bytes()).hexdigest(), "hash_type": "sha256"}
 
+    def state_show_top(self, name, **_options):
+        return self.top
+
     def saltutil_sync_all(self, name, refresh=True):
-        """Salt deletes what the master does not serve."""
-        (self.unsynced.discard if self.served else self.unsynced.add)(name)
+        """Salt deletes what the master does not serve in the environments of the node's top files."""
+        is_served = self.served and "base" in (self.top or ["base"])
+        (self.unsynced.discard if is_served else self.unsynced.add)(name)
         self.outdated.discard(name)
         return {}
 
