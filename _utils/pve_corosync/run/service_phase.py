@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
 from pve_corosync.results import Result
 from pve_corosync.rules.pillar_match import check_cluster
+from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.phase import Phase, phase
+from pve_corosync.run.run import Displaced
+
+REFRESH = "corosync.refresh_services"
 
 
 def refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tuple[dict, dict]:
@@ -17,10 +23,23 @@ def refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tupl
         return {}, {}
     call = {"always": always}
     wait = run.settings["services_timeout"]
-    good, bad = run.do(format_message("reload-services"), nodes, "corosync.refresh_services", call, wait)
+    good, bad = run.do(format_message("reload-services"), nodes, REFRESH, call, wait)
     if not any(row["done"] for row in good.values()):
         run.mark_unchanged()
     return good, bad
+
+
+def is_reload_owed(backend: RunBackend, findings: list[Finding]) -> bool:
+    """Return whether apt or dpkg runs on a node whose reload has failed, by a run's findings."""
+    nodes = [item["data"]["node"] for item in findings if item["data"].get("function") == REFRESH]
+    if not nodes:
+        return False
+    try:
+        answers = backend.call_nodes(nodes, "corosync.ready_facts", {}, backend.settings["phase_timeout"])
+    except Displaced:  # another run has taken over, and does the reload too
+        return False
+    rows = phases.values(nodes, answers)[0].values()
+    return any(row.get("packages") and not row.get("unfinished_packages") for row in rows)
 
 
 @phase

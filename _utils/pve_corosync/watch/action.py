@@ -30,6 +30,7 @@ from pve_corosync.run.failover import run_failover
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.rejoin_run import RejoinRun
 from pve_corosync.run.request_commands import format_master_command
+from pve_corosync.run.service_phase import is_reload_owed
 from pve_corosync.run.timer_run import TimerRun
 from pve_corosync.watch import (
     auto_layout,
@@ -155,7 +156,10 @@ class WatchAction:
             times["links"] = ended
         times = _round_times(times)
         codes = {item["code"] for item in errors(moved.get("findings", []))}
-        state = followup.after(state, decision, ok, links_ok, ended)
+        # The nodes are asked only if the move would be given up, and never while an outage is waiting.
+        is_last = goal is not None and goal.tries + 1 >= followup.REST_TRIES and not _has_met_outage(moved)
+        is_owed = is_last and is_reload_owed(self.managed, moved.get("findings", []))
+        state = followup.after(state, decision, ok, links_ok, ended, is_owed)
         if SSH_REFUSED in codes:
             state = followup.give_up(state)
         state = dataclasses.replace(state, times=times)

@@ -114,7 +114,7 @@ def _classify_try(goal: Goal, state: State) -> str | None:
     if not state.goal:
         return "given-up"
     if goal.tries < state.goal.tries == REST_TRIES:
-        # The watch never gives up a link change, so it mails once when that has failed REST_TRIES times.
+        # The watch gives up neither a link change nor a reload that waits for dpkg, so it mails this once.
         return "failing"
     return None
 

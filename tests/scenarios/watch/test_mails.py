@@ -130,6 +130,21 @@ def test_a_failover_that_does_not_succeed_sends_one_mail(function, kind):
         assert list_mails(line.world) == [kind]
 
 
+def test_a_reload_that_waits_for_dpkg_is_not_given_up():
+    with open_watched_cluster("guide/2") as line:
+        nodes = line.world.nodes
+        owed = format_message("reload-owed", service="pve-firewall", programs=["apt (process 7)"])
+        nodes.returns["corosync.refresh_services", "pve1"] = owed
+        idle = nodes.corosync_ready_facts("pve1")
+        nodes.returns["corosync.ready_facts", "pve1"] = idle | {"packages": ["apt (process 7)"]}
+        line.cut_network("private")
+        line.watch(400)
+        assert list_mails(line.world) == ["failing"] and "apt (process 7)" in read_last_mail(line.world)
+        nodes.returns.clear()
+        line.watch(decisions.BACK_OFF_S[1] + 100)
+        assert list_mails(line.world) == ["failing", "failover"] and "pve1" in nodes.reloads
+
+
 @pytest.mark.parametrize("policy", [{"mail": False}, {"failover": None}], ids=["mails off", "report only"])
 def test_only_an_armed_watch_with_mails_sends_any(policy):
     with open_watched_cluster("guide/2", **policy) as line:
