@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
+from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.cluster.layouts.position import locate
@@ -62,8 +63,11 @@ def examine_cluster(
     # unfinished run: those facts may show that the run's work is complete. Do not gather them if a network is
     # down either, because their SSH test would only time out.
     is_explained = report["retcode"] and report["verdict"]["kind"] != "last-run"
-    if is_explained or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
-        purpose = Purpose.VERDICT if backend.elapsed() < LATE_S else Purpose.CHOICE
+    view = reach.view_networks(observed.toward(request.layout, request.skip))
+    if is_explained or view.failed:
+        # Only echoes measure the path to an absent member, and a filter may drop those. A write decides.
+        is_in_doubt = bool(absent_members.find_stalling(view))
+        purpose = Purpose.VERDICT if is_in_doubt or backend.elapsed() < LATE_S else Purpose.CHOICE
         examined = time_writes(request, backend, observed, purpose)
         # Search for hanging transfers and locked guests, which may take seconds, unless the verdict is an
         # emergency such as lost quorum.
