@@ -333,14 +333,13 @@ class _Builder:
         return None
 
     def next_boot(self, units: dict[str, dict[str, str]]) -> dict[str, Any]:
-        """Return what the next boot makes of the node: ``{"units": {unit: UnitFileState}, "name", "file",
-        "interfaces"}``. Only the node itself asks ifupdown2, and fills in the last two."""
+        """Return what the next boot makes of the node: ``{"units": {unit: UnitFileState}, "name", "file"}``.
+        Only the node itself asks ifupdown2, and adds what becomes of its addresses."""
         names = [line.strip() for line in split_lines(self.text("hostname")) if not line.startswith("#")]
         return {
             "units": {unit: row["UnitFileState"] for unit, row in units.items() if "UnitFileState" in row},
             "name": "".join(names[:1]).partition(".")[0] or None,
             "file": "/etc/network/interfaces",
-            "interfaces": None,
         }
 
     def ha(self, node: str, pmxcfs: dict[str, Any], now: float) -> dict[str, Any]:

@@ -390,6 +390,7 @@ FACTS = {
     "missing_disks": MISSING_DISKS,
     "receiving_guests failed_moves": [VMID],
     "transfers": [TRANSFER],
+    "moved_disks": MOVED_DISKS,
     "stalls": [STALL],
     "interrupted_jobs partial_volumes missing_addresses": TEXTS,
     "hosts_changed": number,

@@ -165,7 +165,7 @@ def test_only_a_regular_file_of_a_sane_size_is_read(node, network, kind):
     if kind == "pipe":
         os.mkfifo(network / "interfaces")
     else:
-        (network / "interfaces").write_bytes(b"#" * 5_000_000)
+        (network / "interfaces").write_bytes(b"#" * (16 * 1024**2 + 1))
     told = node.salt["corosync.facts"]()["next_boot"]
     assert told["addresses"] is None and "/etc/network/interfaces" in told["unread"]
     assert not node.calls("ifquery")

@@ -29,7 +29,7 @@ def test_names_that_belong_on_a_dead_network_move_after_its_repair(design_world)
     world.sim.dead = {"private"}
     assert world.run("corosync.failover")["retcode"] == 0
     world.pillar["layouts"]["nominal"]["links"] = {0: {"network": "bulk"}}
-    assert world.run("corosync.apply")["result"] == "reached"
+    assert world.run("corosync.apply", "nominal")["result"] == "reached"
 
     verdict = world.ask_status()
     assert verdict["after_repair"] == ["private"]

@@ -17,7 +17,7 @@ def leaving(*faults, nodes=THREE, dead=()):
     backend.call_outside_minion = lambda *call: None
     backend.find_minions_at = lambda address: set()
     for name in nodes:
-        own = {"node": name, "cluster": "prod", "pillar": pillar(nodes), "since": None}
+        own = {"node": name, "cluster": "prod", "pillar": pillar(nodes), "since": None, "is_good": True}
         backend.returns["corosync.fleet_facts", name] = own
     return backend
 

@@ -48,6 +48,7 @@ class Master:
     def remember(self, own, *minions, cluster="prod"):
         """Let nodes have a last good pillar."""
         row = {"cluster": cluster, "pillar": own["corosync"] if own else None, "since": 1_700_000_000.0}
+        row["is_good"] = True
         self.last |= {minion: row | {"node": minion} for minion in minions}
 
     def find(self, wanted=None):

@@ -33,6 +33,7 @@ class FakeMaster:
 
     def report(self, minion, pillar, since=2000.0):
         self.answers[minion] = {"node": minion, "cluster": "prod", "pillar": pillar, "since": since}
+        self.answers[minion]["is_good"] = since is not None
 
     def report_marked_copy(self, minion, *nodes):
         self.report(minion, build_pillar("prod", *nodes, token=MARKED_TOKEN))

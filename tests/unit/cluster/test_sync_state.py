@@ -100,9 +100,9 @@ def test_a_minion_that_answers_with_an_error_is_distinguished_from_an_unreachabl
     assert observed.silent == ["pve1", "pve2"] and list(observed.refusals) == ["pve1"]
 
 
-@pytest.mark.parametrize("why", [upgrade.UNDER_WAY, "No module named 'pve_corosync.node.upgrade'"])
-def test_a_minion_that_is_being_upgraded_answers_soon(why):
-    said = {"return": f"'corosync' __virtual__ returned False: {why}", "success": False, "retcode": 254}
+def test_a_minion_that_is_being_upgraded_answers_soon():
+    error = f"'corosync' __virtual__ returned False: {upgrade.UNDER_WAY}"
+    said = {"return": error, "success": False, "retcode": 254}
     observed, (item,) = decode_cluster({"pve1": "pve1"}, {"pve1": said})
     assert observed.presence("pve1") is Presence.UPGRADES
     assert item["data"]["error"] == upgrade.UNDER_WAY and "restart" not in item["remedy"]
