@@ -172,7 +172,7 @@ def test_the_nodes_roll_a_failback_back_to_the_links_that_ran(build):
     site = build("recommended")
     site.run("failover avoid-ring0")
     pillar_edits.drop_ring(site.world, "ring1")
-    assert site.run("apply confirm=60")["retcode"] == 0 and site.links == ["ring0"]
+    assert site.run("apply nominal confirm=60")["retcode"] == 0 and site.links == ["ring0"]
     back = site.world.nodes.ready["pve1"]
     site.world.pillar = back["pillar"]
     site.call(f"apply {back['layout']} degraded=True names=False")
