@@ -32,7 +32,7 @@ def test_failover_and_return(site):
     assert site.versions() == reached
 
     site.heal()
-    ret = site.run("corosync.apply", "progress=False")
+    ret = site.run("corosync.apply", "nominal", "progress=False")
     assert (ret.returncode, ret.data["result"]) == (0, "reached") and "links to" not in ret.stderr, ret
     assert {step["act"] for step in ret.data["steps"]} == {"cluster"}
     assert site.run("corosync.verify").returncode == 0

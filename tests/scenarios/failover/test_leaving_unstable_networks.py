@@ -142,7 +142,7 @@ def test_a_network_that_fails_after_its_test_writes_is_left_again(fault):
 
         world.nodes.corosync_step = break_and_execute
         before = conf.parse(world.sim.daemons["pve1"].local).links()
-        report = run(world, "salt-run corosync.apply")
+        report = run(world, "salt-run corosync.apply nominal")
         assert report["retcode"] == 1 and "went-back" in list_codes(report)
         assert is_stable(world) and conf.parse(world.sim.daemons["pve1"].local).links() == before
 
