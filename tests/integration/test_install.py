@@ -17,7 +17,7 @@ from lab.simulated import COMPILED
 from tests.support.package_layout import REPO
 
 MODULES = {
-    "corosync": {"facts", "step", "observe", "plan", "apply", "status", "secure_authkey", "backups"},
+    "corosync": {"facts", "step", "failover", "plan", "apply", "status", "secure_authkey", "backups"},
     "pvecm": {"delnode", "add", "joinable", "status"},
     "pve_node": {"hold_primary", "names"},
 }
