@@ -149,8 +149,9 @@ def test_a_port_in_use_is_named_and_left_alone(net):
 
 def test_an_address_that_is_not_here_is_an_error(net):
     process = net.python("pve1", EXCHANGE, "198.18.9.9", '{"pve2": "198.18.2.2"}', "1")
-    _out, err = process.communicate(timeout=patient(20))
-    assert process.returncode != 0 and "198.18.9.9 is on no interface of this node" in err
+    out, _err = process.communicate(timeout=patient(20))
+    answer = json.loads(out)
+    assert [*answer] == ["error"] and "198.18.9.9" in answer["error"]
 
 
 def test_several_links_are_tested_at_once(net):
