@@ -89,11 +89,12 @@ def test_a_list_that_is_not_understood_is_an_error(node, text):
 
 def test_ready_facts_report_all_that_a_reboot_would_affect(node):
     now = time.strftime("%Y-%m-%d_%H:%M:%S", time.localtime(time.time() - 240))
-    row = f"100-0      Yes        local/pve2            {now}  pending   3.118999          0 OK"
+    row = f"101-0      Yes        local/pve2            {now}  pending   3.118999          0 OK"
+    node.file("etc/pve/replication.cfg", "local: 101-0\n\ttarget pve2\n")
     node.tool("pvesr", f"echo '{row}'")
     own = node.salt["corosync.ready_facts"]()
-    assert 235 < own["jobs"]["100-0"].pop("age_s") < 260
-    assert own["jobs"].pop("100-0") == {"target": "pve2", "failed": False, "due": 1}
+    assert 235 < own["jobs"]["101-0"].pop("age_s") < 260
+    assert own["jobs"].pop("101-0") == {"target": "pve2", "failed": False, "due": 1}
     assert (own["boot"], own["tasks"], own["packages"], own["problems"]) == ("boot-1", [], [], {})
     assert (own["ha"]["policy"], own["ha"]["services"], own["ha"]["unsettled"]) == ("conditional", {}, {})
 

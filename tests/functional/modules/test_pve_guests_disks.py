@@ -75,6 +75,7 @@ def node(tmp_path, monkeypatch):
     world.file("etc/pve/.members", json.dumps({"nodename": "pve1", "version": 1, "nodelist": peers}))
     set_datasets(world, "vm-201-disk-0")
     world.tool("lvs", "echo '  Volume group \"pve\" not found' >&2; exit 5")
+    world.file("etc/pve/replication.cfg", "local: 200-0\n\ttarget pve2\n")
     world.tool("pvesr", PVESR)
     world.tool("ssh", "echo 192.0.2.1 51000 192.0.2.2 22")
     return world

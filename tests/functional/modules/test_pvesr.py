@@ -1,10 +1,11 @@
 import importlib.util
+import json
 import os
 import signal
 
 import pytest
 from pve_corosync.api.settings import parse_settings
-from pve_corosync.node import transfers
+from pve_corosync.node import files, transfers
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes._pve_world import REPO, World
@@ -65,6 +66,17 @@ def node(tmp_path, monkeypatch):
 def test_list_and_status_are_data(node):
     assert node.salt["pvesr.list"]()["102-0"]["target"] == "pve3"
     assert node.salt["pvesr.status"]()["100-0"]["fail_count"] == 0
+
+
+@pytest.mark.parametrize(
+    ("jobs", "is_asked"), [(None, False), ("", False), ("1000-0", False), ("100-0", True)]
+)
+def test_pvesr_is_started_only_if_a_guest_of_this_node_has_a_job(node, jobs, is_asked):
+    guests = {"100": {"node": files.host()}, "1000": {"node": "another"}}
+    node.file("etc/pve/.vmlist", json.dumps({"version": 1, "ids": guests}))
+    if jobs is not None:
+        node.file("etc/pve/replication.cfg", jobs and f"local: {jobs}\n\ttarget pve2\n")
+    assert bool(node.salt["pvesr.status"]()) == bool(node.calls("pvesr")) == is_asked
 
 
 def test_a_node_that_waits_for_the_lock_of_the_jobs_is_asked_again(node):
