@@ -346,7 +346,8 @@ def follow_phase(request: Text) -> Report:
     try:
         given = json.loads(bytes.fromhex(request))
         call = {key: given[key] for key in ("layout", "skip", "force")}
-        pillar, phase = given["pillar"], given["phase"]
+        pillar = given["pillar"]
+        phase = given["phase"]
     except (ValueError, KeyError, TypeError) as exc:
         raise SaltInvocationError(f"request: no arguments of corosync.apply: {exc!r}") from None
     build_run = partial(NodeRun, names=NameScope.OWN, follows_peer=True, only_phase=phase)

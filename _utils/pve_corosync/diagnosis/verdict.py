@@ -219,7 +219,7 @@ def unreachable(case: Diagnosis) -> Conclusion | None:
 
 
 def other_code(case: Diagnosis) -> Conclusion | None:
-    """A node with other code than the master does not take part in a run. A failover syncs it by itself."""
+    """A node needs the master's code for a run. A failover syncs an outdated node by itself."""
     differing = [item["data"] for item in errors(case.findings) if item["code"] == "code-differs"]
     if not differing or case.networks.needs_failover:
         return None

@@ -65,8 +65,8 @@ class StepCall:
         as the step has failed on all others and none of them can write.
 
         :param is_hopeless: Called between polls, with the nodes that have not answered the last one; returns
-            whether to give up the step. If it returns True, or if one node has given up, all nodes are told
-            to end the step. Without this callback, each node decides for itself.
+            whether to give up the step. If it returns True, or if one node has given up, the step is ended
+            on all nodes. Without this callback, each node decides for itself.
         """
         backend = self.backend
         settings = backend.settings
