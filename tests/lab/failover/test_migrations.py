@@ -202,6 +202,7 @@ def test_every_guest_starts_although_the_names_move_right_after_quorum_returns(c
     vmids = [str(vmid) for vmid in range(400, 430)]
     boot_guests(cluster, vmids)
     assert "guests-not-started" not in codes(fail_over(cluster), None)
+    wait_for(lambda: not find_task(cluster), 120, every=2, what="the task to end")
     assert not list_stopped(cluster, vmids)
 
 

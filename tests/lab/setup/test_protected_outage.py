@@ -50,7 +50,7 @@ def test_the_watch_stays_armed_and_mails_its_failover_and_the_repair(boot):
     assert "failover" in read_verdict(lab) and not read_mails(lab)
 
     acted(lab, "failover", "go-on")
-    assert "pvenode cert info" in await_mail(lab, 1).get_content()
+    assert "pvenode cert info" not in await_mail(lab, 1).get_content(), "the nodes keep their certificates"
 
     heal(lab)
     await_mail(lab, 2)

@@ -125,7 +125,7 @@ def test_a_failover_by_the_watch_sends_exactly_one_mail(watched):
     assert format_message("mail-subject/down", networks=["vrack"]) in message["Subject"]
     assert message.get_content().startswith(format_message("mail-move/failover", layout="degraded"))
     assert run(lab, "corosync.status")[1]["verdict"]["text"] in " ".join(message.get_content().split())
-    assert "pvenode cert info" in message.get_content()
+    assert "pvenode cert info" not in message.get_content(), "the nodes keep their certificates"
 
 
 def test_an_outage_that_the_watch_cannot_end_sends_a_mail_within_five_minutes(watched):
