@@ -23,6 +23,7 @@ from lab.cluster import MASTER, Lab, LabError, wait_for
 from lab.host import REPO
 from lab.package import copy_as_served
 from lab.seed import MORE_PILLAR
+from pve_corosync.plan.phases import PHASES
 
 ROWS = ("plan", "job", "status", "failover", "failback", "loss", "watch", "highstate")
 EMPTY_JOBS = 5
@@ -49,20 +50,23 @@ def count_jobs(lab):
 
 
 def measure_runner(lab, function, after_enter=lambda typed: ()):
-    """Yield the time, the CPU time and the jobs of a command.
+    """Yield the time, the CPU time and the jobs of a command, and how long it took to move the node names.
 
     :param after_enter: gets the time of Enter when the command has ended, and yields more measurements.
     """
     jobs = count_jobs(lab)
     cpu = read_cpu(lab)
     typed = time.time()
-    result = lab.salt_run(f"corosync.{function}", timeout=400)
+    result = lab.salt_run(f"corosync.{function}", "--out=json", timeout=400)
     seconds = time.time() - typed
     cpu = read_cpu(lab) - cpu
     if result.returncode:
         raise LabError(f"{function} of {lab.checkout} failed: {result.stderr}{result.stdout}")
     yield from after_enter(typed)
     yield f"{function}: Enter to end, s", seconds
+    for row in json.loads(result.stdout).get("phases", ()):
+        if row["phase"] == PHASES["move_primary"]:
+            yield f"{function}: node names, s", row["seconds"]
     yield f"{function}: CPU, s", cpu
     yield f"{function}: jobs", count_jobs(lab) - jobs
 
