@@ -17,13 +17,14 @@ from collections import defaultdict
 from functools import partial
 from pathlib import Path
 
+from pve_corosync.plan.phases import PHASES
+
 from benchmarks.bench_moves import cut_only_link
 from benchmarks.bench_recovery import at_packet_loss, seen, watch
 from lab.cluster import MASTER, Lab, LabError, wait_for
 from lab.host import REPO
 from lab.package import copy_as_served
 from lab.seed import MORE_PILLAR
-from pve_corosync.plan.phases import PHASES
 
 ROWS = ("plan", "job", "status", "failover", "failback", "loss", "watch", "highstate")
 EMPTY_JOBS = 5
