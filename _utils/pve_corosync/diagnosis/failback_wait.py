@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import cast
 
 from pve_corosync.cluster.layouts.layout_record import WATCH, LayoutRecord
+from pve_corosync.cluster.networks.name_move import leaves_failed_network
 from pve_corosync.cluster.networks.reach import NetworkState, NetworkView
 from pve_corosync.cluster.networks.stability import StablePeriod, compute_wait, date_boots, extend_period
 from pve_corosync.messages import format_message
@@ -106,11 +107,12 @@ def _find_hold(pin: LayoutRecord, view: NetworkView, now: float) -> str:
     """Return why no failback may start even if the networks are stable; "" if there is no such reason.
 
     ``until`` and ``announced`` stand for maintenance with and without an end time, ``given-up`` for a
-    failback that SSH has refused, and ``run`` for a run in progress.
+    failback that SSH has refused, and ``run`` for a run in progress. A refusal holds only while the
+    spare network works.
     """
     if pin.is_held(now):
         return "until" if pin.until else "announced"
-    if pin.refused == view.cluster.layout.primary:
+    if pin.refused == view.cluster.layout.primary and not leaves_failed_network(view.cluster):
         return "given-up"
     for node in view.cluster.members.values():
         record = node.reached

@@ -22,6 +22,7 @@ from pve_corosync.run import logins
 from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.request_commands import format_master_command
 from pve_corosync.run.survey import complete_facts
+from pve_corosync.verification.ssh_refusal import can_earn_ban
 
 
 class HighstateRun(NodeRun):
@@ -107,10 +108,12 @@ class HighstateRun(NodeRun):
             words = {"network": network, "command": format_master_command(self.request)}
             return [found(SSH_REFUSED, "given-up", node=self.node_name, address=address, words=words)]
         refusals = super().check_logins()
-        if refusals and not record and position.active:
+        if not can_earn_ban(refusals):
+            return refusals
+        if not record and position.active:
             running = position.current
             record = build_record(config, running, self.local_node.version, self.by, self.jid, None, running)
-        if refusals and record:
+        if record:
             self.give_back([self.node_name], reached=record | {"refused": network})
         return refusals
 

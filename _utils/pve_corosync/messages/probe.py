@@ -26,6 +26,8 @@ ssh-refused | ssh does not reach {node} at {address} ({errors:;}): replication a
     -> read sshd's log on {node}. {ban}
 ssh-refused/login |
     -> on {node}, allow root's login from {sources:and} in sshd_config (PermitRootLogin, AllowUsers, Match). {ban}
+ssh-refused/dropped |
+    -> on {node}, allow root from {sources:and} in /etc/hosts.allow and /etc/security/access.conf; sshd's log says which of them refuses. {ban}
 ssh-refused/closed |
     -> on {node}, ListenAddress in sshd_config must include {address}, and no ban or firewall may reject {sources:or} on TCP {port}. {ban}
 ssh-refused/silent |

@@ -211,7 +211,7 @@ class Peers:
             if result.rc != ssh.FAILED:
                 refusals.clear()
                 return result
-            if not self._is_refusal(result.err):
+            if not self._is_refusal(result.complaint):
                 return result
             # An early login leaves the later ones where they were, so the address is given up no sooner.
             due = max([time.monotonic(), *(row.retry_at for row in refusals)])
@@ -220,12 +220,12 @@ class Peers:
         return replace(last, err=format_message("login-given-up", why=last.complaint, count=MAX_REFUSALS))
 
     def _is_refusal(self, error: str) -> bool:
-        """Return whether ssh has reached the peer's sshd, and failed on root's key or on the host key.
+        """Return whether ssh was refused, and would be refused again.
 
         A host key that fails while this node cannot read ``/etc/pve`` says nothing about the next login.
         """
-        cause = ssh.classify_login_error(error)
-        return cause == "login" or (cause == "host-key" and self._known_hosts is not None)
+        lacks_host_key = self._known_hosts is None and ssh.classify_login_error(error) == "host-key"
+        return ssh.is_refusal(error) and not lacks_host_key
 
     def _ask(
         self, name: str, address: str, command: list[str], timeout: float, data: bytes

@@ -15,7 +15,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.run.run import Run
 from pve_corosync.run.ssh_ports import ask_ssh_ports
-from pve_corosync.tools.ssh import classify_login_error
+from pve_corosync.tools.ssh import is_refusal
 from pve_corosync.verification.ssh_refusal import describe_refusal
 
 
@@ -34,7 +34,7 @@ def check_logins(run: Run, observed: Cluster) -> list[Finding]:
     failed = {pair: error for pair, error in logins.items() if error}
     if failed and _opens_firewall(run):
         # The firewall may be why a port is closed, but only sshd refuses a login.
-        failed = {pair: error for pair, error in failed.items() if classify_login_error(error) == "login"}
+        failed = {pair: error for pair, error in failed.items() if is_refusal(error)}
     if not failed:
         return []
     current = _log_in(run, {target: cluster.node(target).published[target] for _source, target in failed})

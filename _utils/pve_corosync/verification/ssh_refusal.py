@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.cluster.node import Node
@@ -34,7 +36,14 @@ def describe_refusal(
         "ban": format_message("ssh-ban", node=target),
         **ports,
     }
-    return found("ssh-refused", cause, forceable=False, node=target, address=addresses[target], words=words)
+    item = found("ssh-refused", cause, forceable=False, node=target, address=addresses[target], words=words)
+    item["data"]["can_earn_ban"] = any(map(ssh.is_refusal, errors.values()))
+    return item
+
+
+def can_earn_ban(findings: Iterable[Finding]) -> bool:
+    """Return whether sshd has refused one of a run's logins, so that nothing automatic may repeat them."""
+    return any(item["data"].get("can_earn_ban") for item in findings)
 
 
 def check_refusals(cluster: Cluster) -> list[Finding]:

@@ -20,7 +20,6 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import summarize_findings
 from pve_corosync.diagnosis.failover_search import search_failover
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.request import Request, build_request
@@ -32,6 +31,7 @@ from pve_corosync.run.rejoin_run import RejoinRun
 from pve_corosync.run.request_commands import format_master_command
 from pve_corosync.run.service_phase import is_reload_owed
 from pve_corosync.run.timer_run import TimerRun
+from pve_corosync.verification.ssh_refusal import can_earn_ban
 from pve_corosync.watch import (
     auto_layout,
     decisions,
@@ -155,12 +155,11 @@ class WatchAction:
         elif moved:
             times["links"] = ended
         times = _round_times(times)
-        codes = {item["code"] for item in errors(moved.get("findings", []))}
         # The nodes are asked only if the move would be given up, and never while an outage is waiting.
         is_last = goal is not None and goal.tries + 1 >= followup.REST_TRIES and not _has_met_outage(moved)
         is_owed = is_last and is_reload_owed(self.managed, moved.get("findings", []))
         state = followup.after(state, decision, ok, links_ok, ended, is_owed)
-        if SSH_REFUSED in codes:
+        if was_refused := can_earn_ban(errors(moved.get("findings", []))):
             state = followup.give_up(state)
         state = dataclasses.replace(state, times=times)
         if has_outage := _has_met_outage(moved):
@@ -171,7 +170,7 @@ class WatchAction:
         if not ok:
             words = {"layout": layout, "why": self._describe_failure(moved)}
             words["command"] = commands.to_layout(layout, self.home)
-            given_up = "ssh" if SSH_REFUSED in codes else "by-hand"
+            given_up = "ssh" if was_refused else "by-hand"
             findings = [*refused, found("watch-refused", "" if state.goal else given_up, words=words)]
         findings = findings + mails.select_findings(moved)
         if goal:

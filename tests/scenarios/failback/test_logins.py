@@ -25,6 +25,11 @@ pytestmark = pytest.mark.slow
 PRIVATE, PUBLIC = frozenset({"private"}), frozenset({"public"})
 FIREWALL_ON = "[OPTIONS]\nenable: 1\n"
 DENIED = "root@pve1: Permission denied (publickey)."
+#: an error of one login, and the network on which an automatic failback then leaves the names.
+SINGLE_FAILURES = [
+    ("ssh: connect to host 10.66.0.2 port 22: Connection timed out", "private"),
+    ("exit code 255, no text", "public"),
+]
 CONSOLE = "salt-call --local corosync.apply"
 FAILBACKS = [FAILBACK, f"{FAILBACK} test=True", f"{CONSOLE} nominal names=True"]
 
@@ -242,6 +247,40 @@ def test_highstate_tries_a_refused_automatic_failback_only_once():
         assert describe(world) == before
 
 
+def fail_one_login(sim, error):
+    """Let the next login at pve2's private address fail; return a list that is empty once it has."""
+    log_in, pending = sim.log_in, [error]
+    address = sim.address("private", "pve2")
+    sim.log_in = lambda one, to, reached: (
+        pending.pop() if pending and to == address else log_in(one, to, reached)
+    )
+    return pending
+
+
+@pytest.mark.parametrize(("error", "network"), SINGLE_FAILURES)
+def test_highstate_gives_a_failback_up_only_for_a_refusal(error, network):
+    with failed_over() as (world, _before):
+        set_down(world)
+        pending = fail_one_login(world.sim, error)
+        for _ in range(2):
+            world.nodes.sleep(3600)
+            run_highstate(world)
+        assert not pending and find_names(world) == {network}
+
+
+def test_highstate_leaves_a_failed_spare_network_despite_an_earlier_refusal():
+    with failed_over() as (world, _before):
+        set_down(world)
+        fail_one_login(world.sim, DENIED)
+        run_highstate(world)
+        assert ask(world, "pve1") == "given-up"
+        set_down(world, "public")
+
+        run_highstate(world)
+
+        assert find_names(world) == {"private"}
+
+
 @pytest.mark.parametrize("cause", ["the links have moved alone", "the pillar's layout has changed"])
 def test_no_scheduled_highstate_repeats_a_refused_login(cause):
     with open_site("guide/2") as world:
@@ -398,6 +437,32 @@ def test_the_watch_gives_a_refused_failback_up_and_mails_once():
         text = " ".join(mail.get_content().split())
         assert format_message("mail-move/given-up", layout="nominal") in text
         assert all(words in text for words in ("Permission denied", "fail2ban-client banned", FAILBACK))
+
+
+@pytest.mark.parametrize(("error", "network"), SINGLE_FAILURES)
+def test_the_watch_gives_a_failback_up_only_for_a_refusal(error, network):
+    with open_watched_cluster("guide/2", home="auto", healthy_for=60) as line:
+        line.cut_network("private")
+        line.watch(300)
+        pending = fail_one_login(line.sim, error)
+        line.bring_up("private")
+        line.watch(1800)
+        assert not pending and find_names(line.world) == {network}
+
+
+def test_the_watch_mails_a_closed_port_once_and_fails_back_when_it_opens():
+    with open_watched_cluster("guide/2", home="auto", healthy_for=60) as line:
+        line.cut_network("private")
+        line.watch(300)
+        line.world.nodes.mails.clear()
+        line.sim.no_sshd = PRIVATE
+        line.bring_up("private")
+        line.watch(3600)
+        ((_node, mail),) = line.world.nodes.mails
+        assert "Connection refused" in mail.get_content() and find_names(line.world) == {"public"}
+        line.sim.no_sshd = frozenset()
+        line.watch(900)
+        assert find_names(line.world) == {"private"}
 
 
 def test_the_watch_fails_back_again_after_its_next_failover():

@@ -52,7 +52,9 @@ class Pair:
                 echo "kex_exchange_identification: read: Connection reset by peer" >&2
                 exit 255
             fi
-            case "$*" in "corosync -t"*) [ ! -e "$WORLD/deaf-check" ] || exit 255 ;; esac
+            case "$*" in "corosync -t"*)
+                if [ -e "$WORLD/deaf-check" ]; then echo "client_loop: Broken pipe" >&2; exit 255; fi
+            esac
             if [ -e "$WORLD/deaf" ]; then echo "ssh: connect to host: Connection timed out" >&2; exit 255; fi
             export WORLD={path}/two RING_ROOT={path}/two/root
             export PATH={path}/two/bin:/usr/sbin:/usr/bin:/sbin:/bin

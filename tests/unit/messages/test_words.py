@@ -111,7 +111,11 @@ def test_findings_of_a_port_test_match_the_golden_file(written):
         hardened = cluster(dead=())
         setattr(hardened.sim, fault, frozenset({"public"}))
         found[fault] = rehearsal.probe(hardened.request, hardened)["findings"][:1]
-    for error in ("Host key verification failed.", "Connection closed by 198.51.100.2 port 22"):
+    for error in (
+        "Host key verification failed.",
+        "Connection closed by 198.51.100.2 port 22",
+        "no answer in time",
+    ):
         hardened.sim.log_in = lambda *_login, error=error: error
         found[error] = rehearsal.probe(hardened.request, hardened)["findings"][:1]
     filtered = cluster(dead=())

@@ -9,6 +9,7 @@ ANSWER = Result(0, "facts", "", 0.0)
 DENIED = Result(255, "", "root@pve2: Permission denied (publickey).", 0.0)
 TOO_MANY_KEYS = Result(255, "", "Received disconnect from pve2: Too many authentication failures", 0.0)
 WRONG_HOST_KEY = Result(255, "", "Host key verification failed.", 0.0)
+PAM_ACCESS = Result(255, "", "", 0.0)
 CLOSED = Result(255, "", "ssh: connect to host pve2 port 22: Connection refused", 0.0)
 COMMAND_FAILED = Result(1, "", "ls: Permission denied (os error 13)", 0.0)
 
@@ -58,14 +59,14 @@ def build_poller(monkeypatch):
     return build
 
 
-@pytest.mark.parametrize("refusal", [DENIED, TOO_MANY_KEYS, WRONG_HOST_KEY])
+@pytest.mark.parametrize("refusal", [DENIED, TOO_MANY_KEYS, WRONG_HOST_KEY, PAM_ACCESS])
 def test_a_refusing_address_is_skipped_without_a_sleep_and_given_up_after_four_logins(build_poller, refusal):
     poller = build_poller({FIRST: refusal})
     assert not poller.poll(15)
-    assert poller.why["pve2"] == f"{FIRST}: {refusal.err}"
+    assert poller.why["pve2"] == f"{FIRST}: {refusal.complaint}"
     assert not poller.poll(60)
     assert (poller.logins[FIRST], poller.slept) == ([0, 5, 10, 15], 0)
-    assert refusal.err in poller.why["pve2"] and "firewall.md" in poller.why["pve2"]
+    assert refusal.complaint in poller.why["pve2"] and "firewall.md" in poller.why["pve2"]
 
 
 @pytest.mark.parametrize("failure", [CLOSED, COMMAND_FAILED])

@@ -33,11 +33,17 @@ def advise(error, **facts):
         (REFUSED, "closed"),
         (SILENT, "silent"),
         (f"{CONNECT}No route to host", "silent"),
-        (RESET, ""),
+        (RESET, "dropped"),
+        ("Connection closed by 198.51.100.2 port 22", "dropped"),
+        ("exit code 255, no text", "dropped"),
+        ("exit code 1, no text", ""),
+        ("Connection timed out during banner exchange", ""),
+        ("no answer in time", ""),
     ],
 )
 def test_the_cause_is_read_from_the_error(error, cause):
     assert ssh.classify_login_error(error) == cause
+    assert ssh.is_refusal(error) == (cause in ("login", "host-key", "dropped"))
 
 
 def test_each_cause_has_its_own_remedy_with_the_commands_that_find_a_ban():
