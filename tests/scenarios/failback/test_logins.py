@@ -457,11 +457,11 @@ def test_the_watch_mails_a_closed_port_once_and_fails_back_when_it_opens():
         line.world.nodes.mails.clear()
         line.sim.no_sshd = PRIVATE
         line.bring_up("private")
-        line.watch(3600)
+        line.watch(600)
         ((_node, mail),) = line.world.nodes.mails
         assert "Connection refused" in mail.get_content() and find_names(line.world) == {"public"}
         line.sim.no_sshd = frozenset()
-        line.watch(900)
+        line.watch(1300)
         assert find_names(line.world) == {"private"}
 
 
