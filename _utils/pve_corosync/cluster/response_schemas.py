@@ -269,7 +269,6 @@ MOVED_DISKS = {VMID: {"disks!": [{"drive! volume! path!": text}], "error!": text
 #: as ``pvesr.end_stalled`` returns it.
 ENDED_STALLS = {
     "ended! left!": [STALL],
-    "retried!": TEXTS,
     "migrations": [{"guest! task!": text, "addresses!": TEXTS}],
 }
 #: a ``stability.StablePeriod``.
@@ -392,7 +391,7 @@ FACTS = {
     "transfers": [TRANSFER],
     "moved_disks": MOVED_DISKS,
     "stalls": [STALL],
-    "interrupted_jobs partial_volumes missing_addresses": TEXTS,
+    "partial_volumes missing_addresses": TEXTS,
     "hosts_changed": number,
     "problems portless dummies in_vrf no_carrier noout stopped_services": TEXTS,
     "code": {"core modules": text},

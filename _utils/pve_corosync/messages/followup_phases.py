@@ -150,7 +150,6 @@ replication/broken | {job} {source} -> {target} FAILED
 replication/running | {job} {source} -> {target} over {data}, still running
 end-stalled | end replications that hang
 end-stalled/ended | ended the hanging {jobs:job|jobs} {jobs}
-end-stalled/retried | {jobs:job|jobs} {jobs} failed during a restart of pve-cluster, and will run again within a minute
 stall/send | job {job} to {peer} hangs, and holds the lock of all jobs: {why}
 stall/send/others | job {job} to {peer} hangs, and holds up {waiting}: {why}
 stall/receive | the receive of job {job} hangs, and keeps {volume} busy: {why}

@@ -35,7 +35,6 @@ from pve_corosync.node import (
     partial_volumes,
     pong_sample,
     processes,
-    replication_state,
     runs,
     sent_files,
     storages,
@@ -152,8 +151,6 @@ def gather_facts(
         report["failed_moves"] = suspects
     if partial := partial_volumes.list_volumes():
         report["partial_volumes"] = partial
-    if interrupted := replication_state.list_interrupted_jobs():
-        report["interrupted_jobs"] = interrupted
     _add_receiving_guests(report, rows[VMLIST])
     if storages.has_disks_in_doubt():
         report["disks_in_doubt"] = True

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 import re
-from typing import Any
 
 from pve_corosync.node import files
 from pve_corosync.tools import ssh
@@ -51,11 +50,15 @@ def read_last_tries() -> dict[str, dict[str, int]] | None:
 
 def read_running_jobs() -> dict[tuple[int, int], str]:
     """Return ``{(pid, start time): target}`` of the jobs that have begun and recorded no end."""
-    return {
-        (int(state["pid"]), int(state["ptime"])): target
-        for _vmid, target, state in _list_states()
-        if all(str(state.get(key)).isdecimal() for key in ("pid", "ptime"))
-    }
+    try:
+        return {
+            (int(state["pid"]), int(state["ptime"])): target.removeprefix("local/")
+            for states in files.read_json(files.path(JOB_STATES)).values()
+            for target, state in states.items()
+            if all(str(state.get(key)).isdecimal() for key in ("pid", "ptime"))
+        }
+    except (OSError, AttributeError, TypeError):
+        return {}
 
 
 def read_cause(job: str) -> str:
@@ -64,29 +67,3 @@ def read_cause(job: str) -> str:
     The job's state file names only the command that failed.
     """
     return ssh.find_logged_cause(files.read_tail(files.path(f"{LOG_FOLDER}/{job}"), _LOG_TAIL))
-
-
-def list_interrupted_jobs() -> list[str]:
-    """Return the jobs that have failed once because pve-cluster restarted, and that wait for their retry."""
-    failed = {
-        vmid
-        for vmid, _target, state in _list_states()
-        if state.get("fail_count") == 1 and state.get("last_try") and not state.get("pid")
-    }
-    try:
-        jobs = sorted(os.listdir(files.path(LOG_FOLDER))) if failed else []
-    except OSError:
-        return []
-    return [job for job in jobs if job.partition("-")[0] in failed and ssh.lacked_etc_pve(read_cause(job))]
-
-
-def _list_states() -> list[tuple[str, str, dict[str, Any]]]:
-    """Return the VMID, the target and the state of each job."""
-    try:
-        return [
-            (vmid, target.removeprefix("local/"), {**state})
-            for vmid, states in files.read_json(files.path(JOB_STATES)).items()
-            for target, state in states.items()
-        ]
-    except (OSError, AttributeError, TypeError):
-        return []

@@ -40,15 +40,15 @@ def add_stalls(backend: RunBackend, cluster: Cluster, wait_s: float = 0) -> Clus
 def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) -> str:
     """Have the nodes end their hanging replications; return a text for the run's summary, or "" if none.
 
-    Only nodes that have reported a transfer or an interrupted job are called. If a call fails, that is only a
-    warning, because the replication phase and the exit checklist show what still hangs. The
-    migrations that still use a network which the layout has left get a warning too.
+    Only nodes that have reported a transfer are called. If a call fails, that is only a warning, because the
+    replication phase and the exit checklist show what still hangs. The migrations that still use a network
+    which the layout has left get a warning too.
 
     :param on_any_network: Whether to also end replications that hang on the network that replication uses
         now. By default those are left to continue after the repair, unless their other end is offline.
     """
     asked = map(observed.node, run.request.nodes)
-    nodes = [node.name for node in asked if node.transfers or node.interrupted_jobs]
+    nodes = [node.name for node in asked if node.transfers]
     if not nodes:
         return ""
     text = format_message("end-stalled")
@@ -58,16 +58,15 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
     answers, errors = run.ask(
         nodes, "pvesr.end_stalled", {"nodes": None if on_any_network else offline}, WAIT_S
     )
-    jobs: dict[str, set[str]] = {"ended": set(), "retried": set()}
+    jobs: set[str] = set()
     volumes: set[str] = set()
     for node, answer in sorted(answers.items()):
         outcome, error = response_schemas.checked(answer, response_schemas.ENDED_STALLS)
         if error:
             errors[node] = error
             continue
-        jobs["ended"].update(stall["job"] for stall in outcome["ended"] if stall["job"])
+        jobs.update(stall["job"] for stall in outcome["ended"] if stall["job"])
         volumes.update(name_import(stall) for stall in outcome["ended"] if not stall["job"])
-        jobs["retried"].update(outcome["retried"])
         run.add_findings(*(report_ended(node, stall) for stall in outcome["ended"]))
         run.add_findings(*report_migrations(node, outcome.get("migrations") or (), run.request.layout))
         if run.request.console:
@@ -77,7 +76,7 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
     for node, error in errors.items():
         words = {"minion": run.request.minions[node]}
         run.add_findings(found("replication-unfreed", node=node, error=error, words=words))
-    done = [format_message(f"end-stalled/{key}", jobs=sorted(names)) for key, names in jobs.items() if names]
+    done = [format_message("end-stalled/ended", jobs=sorted(jobs))] if jobs else []
     if volumes:
         done.append(format_message("end-stalled/imports", volumes=sorted(volumes)))
     if done or errors:

@@ -12,7 +12,6 @@ from pve_corosync.node import (
     last_pillar,
     partial_volumes,
     processes,
-    replication_state,
     stalled_transfers,
     transfers,
 )
@@ -166,22 +165,6 @@ def test_no_transfer_is_ended_if_its_state_cannot_be_read(node):
     with pytest.raises(CommandExecutionError, match="netlink"):
         node.salt["pvesr.end_stalled"]()
     assert job.poll() is None
-
-
-def test_only_a_job_that_met_a_restart_of_pve_cluster_is_tried_again_and_only_once(node):
-    for cause, failures, last_try, retried in [
-        ("Host key verification failed.", 1, 5, ["100-0"]),
-        ("root@10.66.0.2: Permission denied (publickey,password).", 1, 5, ["100-0"]),
-        ("Host key verification failed.", 1, 0, []),
-        ("Host key verification failed.", 2, 5, []),
-        ("cannot receive incremental stream: dataset is busy", 1, 5, []),
-    ]:
-        lines = [cause, "end replication job with error: command 'ssh' failed: exit code 255"]
-        log = "".join(f"2026-11-23 09:00:00 100-0: {line}\n" for line in lines)
-        node.file(f"{replication_state.LOG_FOLDER}/100-0", log)
-        node.record_job(fail_count=failures, last_try=last_try)
-        assert node.salt["pvesr.end_stalled"]()["retried"] == retried, cause
-    assert node.calls("pvesr") == ["pvesr schedule-now 100-0"] * 2
 
 
 # ---- imports that have lost their sender

@@ -167,7 +167,7 @@ def test_a_planned_move_spares_a_slow_send_and_one_that_waits_for_a_disk(cluster
     assert code == 0 and "replication-running" in codes(report, "warning") and not failing(report)
 
     pause_reader(cluster)
-    nothing = {"ended": [], "left": [], "retried": []}
+    nothing = {"ended": [], "left": []}
     for _ in range(2):  # the first call waits until the silence is long enough
         assert cluster.call("-t", "60", "pve*", "pvesr.end_stalled") == dict.fromkeys(cluster.nodes, nothing)
     assert list_receivers(cluster) == receivers

@@ -55,6 +55,6 @@ def test_neither_a_backup_nor_a_migration_on_the_new_network_is_named(world):
 def test_a_migration_whose_address_is_not_known_is_named(world):
     task = world.nodes.start_task("pve2", "qmigrate")
     migrations = [{"guest": "100", "task": task.upid, "addresses": []}]
-    answer = {"ended": [], "left": [], "retried": [], "migrations": migrations}
+    answer = {"ended": [], "left": [], "migrations": migrations}
     world.nodes.returns["pvesr.end_stalled", "pve2"] = answer
     assert [row["networks"] for row in list_named(world.run("corosync.failover", "degraded"))] == [["vrack"]]

@@ -38,7 +38,7 @@ def strand_send(site, **changes):
             if nodes is None or row["peer"] in nodes or hosts[row["peer"]] != row["address"]
         ]
         stalls[name] = [row for row in stalls[name] if row not in ended]
-        return {"ended": ended, "left": stalls[name], "retried": []}
+        return {"ended": ended, "left": stalls[name]}
 
     report_facts, report_exit = nodes.report_facts, nodes.corosync_exit_facts
     nodes.report_facts = lambda name: report_facts(name) | {"transfers": stalls[name]}

@@ -18,7 +18,7 @@ LOGIN = {"SSH_CONNECTION": f"{OLD} 40000 10.66.0.1 22", "SSH_TTY": ""}
 #: the age of every process of the test, in seconds.
 AGE = 3600
 HOST, CONTAINER = 4026531836, 4026532999
-NOTHING = {"ended": [], "left": [], "retried": []}
+NOTHING = {"ended": [], "left": []}
 
 
 def describe_task(age=AGE + 5, guest=100, space=HOST, kind="qmigrate"):

@@ -23,7 +23,7 @@ class Importer:
         nodes.pvesr_stalled = self.list_orphans
         nodes.pvesr_end_orphans = self.end_orphans
         nodes.pvesr_end_receives = lambda name, guests: self.end_orphans(name)
-        nodes.pvesr_end_stalled = lambda name, nodes=None: self.end_orphans(name) | {"retried": []}
+        nodes.pvesr_end_stalled = lambda name, nodes=None: self.end_orphans(name)
 
     def report_facts(self, name):
         return {"transfers": self.imports} | self.more_facts if name == "pve1" and self.imports else {}

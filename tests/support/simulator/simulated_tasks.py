@@ -61,7 +61,7 @@ class TaskFunctions:
             if task.hangs and task.type == REPLICATION and not test:
                 task.ends = self.clock
         ended = [row for row in stalls if row["job"]]
-        answer = {"ended": ended, "left": [row for row in stalls if row not in ended], "retried": []}
+        answer = {"ended": ended, "left": [row for row in stalls if row not in ended]}
         running = [
             task for task in self.list_running_tasks(name) if task.type == "qmigrate" and not task.hangs
         ]
