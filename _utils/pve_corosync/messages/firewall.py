@@ -6,6 +6,7 @@ firewall-missing/failed | Corosync has a link on a public network, and its ports
     -> on {nodes:and}, install nftables if it is missing, then type: salt-call --local pve_firewall.close_ports
 firewall-missing/removed | the firewall on {nodes:and} may still admit the addresses of {removed}: {error}
     -> delete {removed} from the pillar, then: salt {minion} state.apply corosync.firewall
+mail-subject/ports | {cluster}: Corosync's ports are open to everyone
 node-dismissed | close the firewall to the addresses of {node}
 ports-closed | close Corosync's ports to all but the nodes
 task/pve_firewall.close_ports | close Corosync's ports to all but the nodes

@@ -55,12 +55,18 @@ def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
     return report
 
 
-def map_public_ports(node: Node) -> dict[str, int]:
-    """Return ``{address: UDP port}`` of a node's links on public networks."""
+def map_public_ports(node: Node) -> dict[tuple[int, str], int]:
+    """Return ``{(link, address): UDP port}`` of a node's links on public networks.
+
+    A host name that cannot be resolved without DNS may stand for any address of the node.
+    """
+    row = node.nodelist.get(node.name, {"addresses": {}})
+    ends = {number: node.address(row, number) for number in row["addresses"]}
     return {
-        ends[node.name]: link_options.port(number, node.interfaces.get(number, {}))
-        for number, ends in node.running.items()
-        if ip.parse(ends.get(node.name)) and not ip.private(ends[node.name])
+        (number, address): link_options.port(number, node.interfaces.get(number, {}))
+        for number, end in ends.items()
+        for address in ([end] if ip.parse(end) else node.own)
+        if not (ip.private(address) or ip.unusable(address))
     }
 
 

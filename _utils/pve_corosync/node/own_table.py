@@ -16,6 +16,7 @@ log = logging.getLogger(__name__)
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"
 #: the symlink that enables the systemd unit which loads this project's nftables table at boot.
 UNIT_LINK = f"/etc/systemd/system/multi-user.target.wants/{UNIT}"
+SSH_RULE = b"tcp dport"
 NFT_TIMEOUT = 15.0
 SYSTEMD_TIMEOUT = 30.0
 
@@ -52,9 +53,16 @@ def load(text: bytes) -> None:
 
 
 def keep(text: bytes) -> None:
-    """Store an nftables ruleset permanently, and enable the systemd unit that loads it at each boot."""
+    """Store an nftables ruleset permanently, and enable the systemd unit that loads it at each boot.
+
+    A ruleset without rules for SSH never replaces one with them. A run loads such a ruleset if somebody has
+    flushed the complete one, which must return at the next boot.
+    """
     path = files.path(NFT_FILE)
     old = files.read(path)
+    if old and SSH_RULE in old and SSH_RULE not in text and is_persistent():
+        files.remove(files.path(PENDING_NFT_FILE))
+        return
     files.ensure_folder(os.path.dirname(path), 0o755)
     if old is not None and old != text:
         files.back_up("firewall.nft", old)

@@ -1,6 +1,8 @@
-"""Restores the entries of a failover that another program, such as a playbook, has deleted from cluster.fw.
+"""Restores the firewall rules that keep the nodes' neighbours on a public network out.
 
-Without them, the nodes may lose SSH to each other, and their neighbours on a public network gain it.
+Another program, such as a playbook, may delete a failover's entries from cluster.fw. The nodes may then lose
+SSH to each other, and their neighbours gain it. And a node that returns or joins without a run has no rules
+for Corosync's ports.
 """
 
 from __future__ import annotations
@@ -9,6 +11,7 @@ import time
 
 from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.plan import phases
@@ -20,15 +23,31 @@ WAIT_S = 30
 
 
 def restore(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore, observed: Cluster) -> None:
-    """Have the nodes restore their entries if the watch is armed, and queue a mail on the outcome."""
-    nodes = [name for name, node in observed.answered.items() if node.lacks_access_entries and node.writable]
-    nodes = [name for name in nodes if name not in managed.skip]
-    if not nodes or policy.failover is None or time.time() < store.load().paused_until:
+    """Have the nodes restore their rules if the watch is armed, and queue a mail on the outcome.
+
+    Closing the ports is mailed only if it fails.
+    """
+    if policy.failover is None or time.time() < store.load().paused_until:
         return
-    errors = phases.values(nodes, managed.call_nodes(nodes, "pve_firewall.restore_access", {}, WAIT_S))[1]
-    if store.load().senders:
+    ready = [node for name, node in observed.answered.items() if node.writable and name not in managed.skip]
+    exposed = [node.name for node in ready if node.has_open_ports]
+    if errors := _call(managed, exposed, "pve_firewall.close_ports"):
+        item = found("firewall-missing", "failed", nodes=[*errors], words={"error": min(errors.values())})
+        _queue_mail(store, "mail-subject/ports", item["code"], [item["text"], item["remedy"]])
+    if nodes := [node.name for node in ready if node.lacks_access_entries]:
+        errors = _call(managed, nodes, "pve_firewall.restore_access")
         key = "mail/firewall-lost" if errors else "mail/firewall-restored"
         reasons = [f"{name}: {text}" for name, text in errors.items()]
-        body = "\n".join([format_message(key), *reasons, format_message("firewall-rewritten/cause")])
-        subject = format_message("mail-subject/firewall", cluster=store.name)
-        store.queue_mail(Mail(subject=subject, body=body, key=key, seconds=DAY_S))
+        lines = [format_message(key), *reasons, format_message("firewall-rewritten/cause")]
+        _queue_mail(store, "mail-subject/firewall", key, lines)
+
+
+def _call(managed: ManagedCluster, nodes: list[str], function: str) -> dict[str, str]:
+    """Return ``{node: error}`` of a call."""
+    return phases.values(nodes, managed.call_nodes(nodes, function, {}, WAIT_S))[1] if nodes else {}
+
+
+def _queue_mail(store: WatchStore, subject_key: str, key: str, lines: list[str]) -> None:
+    if store.load().senders:
+        subject = format_message(subject_key, cluster=store.name)
+        store.queue_mail(Mail(subject=subject, body="\n".join(lines), key=key, seconds=DAY_S))

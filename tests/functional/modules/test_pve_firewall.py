@@ -8,8 +8,9 @@ import sys
 
 import pytest
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import etc_pve_client, own_pillar, subprocesses
+from pve_corosync.node import etc_pve_client, member_addresses, own_pillar, subprocesses
 from pve_corosync.tools import firewall, firewall_table
+from pve_corosync.tools.firewall_members import UsedAddresses
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes.firewall_node import (
@@ -277,9 +278,9 @@ def test_beside_proxmox_firewall_the_table_has_the_rules_too_and_follows_a_new_l
 def close_ports(node, monkeypatch):
     """Return a function that closes the ports of a public link, and returns the firewall's state."""
 
-    def close(port=5405):
-        nodes = {name: {"nodeid": 1, "addresses": {0: at}} for name, at in NETWORKS["public"].items()}
-        facts = {"runtime": {"nodes": nodes, "interfaces": {0: {"mcastport": str(port)}}}}
+    def close(port=5405, ends=NETWORKS["public"], **facts):
+        nodes = {name: {"nodeid": 1, "addresses": {0: at}} for name, at in ends.items()}
+        facts["runtime"] = {"nodes": nodes, "interfaces": {0: {"mcastport": str(port)}}}
         monkeypatch.setattr(own_pillar, "observe_self", lambda _minion: Node("pve1", facts))
         return node.salt["pve_firewall.close_ports"]() | node.salt["pve_firewall.state"]()
 
@@ -302,11 +303,34 @@ def test_a_run_adds_a_new_port_to_the_rules_of_the_state_and_keeps_them(node, cl
     assert (node.root / "etc/pve-corosync/firewall.nft").read_text() == firewall_table.nft_text(wanted)
 
 
-def test_a_run_does_not_overwrite_the_stored_rules_of_a_table_that_was_flushed(node, close_ports):
+def test_a_link_that_is_given_by_host_names_is_closed(close_ports):
+    names = {name: [at] for name, at in NETWORKS["public"].items()}
+    now = close_ports(ends={name: name for name in names}, names=names)
+    assert now["nft"]["peers"] == [*NETWORKS["public"].values()]
+
+
+def test_a_link_whose_host_names_are_not_known_is_closed_on_a_node_with_a_public_address(close_ports):
+    own = {"lo": ["127.0.0.1/8"], "eno1": ["198.51.100.10/24"]}
+    now = close_ports(ends={"pve1": "one.example", "pve2": "two.example"}, addresses=own)
+    assert now["nft"]["peers"] == ["198.51.100.10"] and now["persistent"]
+
+
+@pytest.mark.parametrize("later", ["admit", "dismiss", "another port"])
+def test_no_run_overwrites_the_stored_rules_of_a_table_that_was_flushed(
+    node, close_ports, monkeypatch, later
+):
     apply(node)
     stored = (node.root / "etc/pve-corosync/firewall.nft").read_text()
     subprocess.run([node.bin / "nft", "flush ruleset"], check=True)
     assert close_ports()["nft"]["ssh"] == "open"
+    if later == "admit":
+        assert node.salt["pve_firewall.admit"](NEW_LINK, [])["changed"]
+    elif later == "dismiss":
+        monkeypatch.setattr(member_addresses, "read_used_addresses", lambda *_: UsedAddresses("pve1"))
+        assert node.salt["pve_firewall.dismiss"]([NETWORKS["public"]["pve2"]])["changed"]
+    else:
+        assert close_ports(5500)["changed"]
+    assert not (node.root / "etc/pve-corosync/firewall.nft.new").exists()
     assert (node.root / "etc/pve-corosync/firewall.nft").read_text() == stored
 
 

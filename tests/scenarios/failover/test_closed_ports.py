@@ -126,6 +126,28 @@ def test_a_node_that_was_off_closes_its_ports_when_it_rejoins(world):
     assert list_open(world) == [] and world.sim.partitions() == [[*THREE]]
 
 
+@pytest.mark.parametrize(("policy", "left_open"), [({"failover": "degraded"}, []), ({}, ["pve3"])])
+def test_an_armed_watch_closes_the_ports_of_a_node_that_returns_without_a_run(world, policy, left_open):
+    world.pillar["watch"] = policy
+    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    edit_by_hand(world, {0: "vrack", 1: "public"})
+    for name in ("pve1", "pve2"):
+        world._get_minion(name).call(CLOSE)
+    assert list_open(world) == ["pve3"]
+    world.run("corosync.watch_look")
+    assert list_open(world) == left_open and world.sim.partitions() == [[*THREE]]
+
+
+def test_the_watch_mails_that_it_cannot_close_the_ports(world):
+    world.pillar["watch"] = {"failover": "degraded"}
+    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    edit_by_hand(world, {0: "vrack", 1: "public"})
+    world.nodes.returns[CLOSE, "pve2"] = "ERROR: nft: not found"
+    world.run("corosync.watch_look")
+    assert [CLOSE in mail.get_content() for _node, mail in world.nodes.mails] == [True]
+    assert list_open(world) == ["pve2"]
+
+
 @pytest.mark.slow
 def test_a_rebuild_closes_the_ports_of_the_reinstalled_node(design_world):
     world = design_world("guide/3/generated")

@@ -61,6 +61,8 @@ PORT_FACTS = {
     "our rules lack the port": ({"cluster_fw": WITH_RULES, "port": "5500"}, True, False),
     "proxmox-firewall": ({"cluster_fw": WITH_RULES, "nftables": True}, True, True),
     "private": ({"address": "10.66.0.1"}, False, False),
+    "a public host name": ({"address": "one.example", "joined": ["198.51.100.1"]}, True, True),
+    "a private host name": ({"address": "one.example", "joined": ["10.66.0.1"]}, False, False),
     "no quorum": ({"quorate": False}, False, False),
 }
 
@@ -76,6 +78,7 @@ def test_ports_are_open_only_if_that_is_known(tmp_path, monkeypatch, given, lack
     monkeypatch.setattr(own_table, "has_file", lambda: given.get("has_table", False))
     runtime = {"nodes": {"pve1": {"nodeid": 1, "addresses": {0: given.get("address", "198.51.100.1")}}}}
     runtime["interfaces"] = {0: {"mcastport": given.get("port")}}
+    runtime["members"] = {1: given.get("joined")}
     quorum = {"quorate": given.get("quorate", True)}
     node = Node("pve1", {"runtime": runtime, "quorum": quorum, "pmxcfs": {"mounted": True}})
     node = node.with_facts(**firewall_facts.report_firewall(node, given.get("cluster_fw", b"")))
