@@ -20,6 +20,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.api.public_function import PublicFunction
 from pve_corosync.node import files, subprocesses, upgrade
 from pve_corosync.tools.corosync import OutputError
+from pve_corosync.tools.firewall import FirewallError
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 from salt.loader.context import LoaderContext
 from salt.utils.path import which
@@ -97,7 +98,7 @@ def public(work: Callable) -> Callable:
             raise SaltInvocationError(str(exc)) from None
         try:
             return work(*bound.args, **bound.kwargs)
-        except files.BadArgument as exc:
+        except (files.BadArgument, FirewallError) as exc:
             raise SaltInvocationError(str(exc)) from None
         except (OSError, OutputError, files.Failed) as exc:
             error = CommandExecutionError(files.why(exc))
