@@ -36,7 +36,7 @@ MAX_JOURNALS = 500
 #: a journal beyond MAX_JOURNALS is deleted only this many seconds after its last write, because it may still
 #: be in use.
 RECENT_S = 86400
-#: how many extra journals are read so that rehearsals do not hide other runs: a month of nightly rehearsals.
+#: how many extra journals are read so that rehearsals do not hide other runs.
 MAX_REHEARSALS = 31
 #: the schema of a line in a run's journal. Only ``event``, ``time`` and ``at`` are validated: journals are
 #: long, and a fleet has many.
@@ -51,13 +51,17 @@ _LINE_FORM = response_schemas.fits(
 
 
 def is_idle(folder: str) -> bool:
-    """Return whether the cluster's lock on this master is free."""
-    return not files.is_locked(os.path.join(folder, LOCK))
+    """Return whether the cluster's lock on this master is free, or held only by the watch's daily probe."""
+    return not files.is_locked(os.path.join(folder, LOCK)) or "is_background" in _read_owner(folder)
 
 
 def read_lock_holder(folder: str) -> dict:
     """Return the identity that the current run has written into the lock file; ``{}`` if the lock is free."""
-    owner = None if is_idle(folder) else files.read_json(os.path.join(folder, LOCK))
+    return {} if is_idle(folder) else _read_owner(folder)
+
+
+def _read_owner(folder: str) -> dict:
+    owner = files.read_json(os.path.join(folder, LOCK))
     return owner if isinstance(owner, dict) else {}
 
 
@@ -96,7 +100,7 @@ def locked(folder: str, owner: dict, displaces: Callable[[dict], bool]) -> Itera
             return is_wanted
 
         if not flock(file.fileno(), TEST_S):
-            is_first = displaces(read_lock_holder(folder))
+            is_first = is_idle(folder) or displaces(read_lock_holder(folder))
             if not (is_first and _preempt_holder(file, preemption_path)):
                 file.seek(0)
                 raise RunError(describe_held_lock(file.read()), exit_codes.FAILED)
@@ -119,6 +123,11 @@ def list_journals(folder: str) -> list[str]:
         return []
     names = sorted(os.listdir(folder), reverse=True)
     return [os.path.join(folder, name) for name in names if name.endswith(".jsonl")]
+
+
+def locate_daily_probe(folder: str) -> str:
+    """Return the path of the journal of the watch's last probe; :func:`list_journals` leaves it out."""
+    return os.path.join(folder, "watch-probe.journal")
 
 
 def read_journal(path: str) -> list[dict]:
@@ -148,7 +157,7 @@ def read_past_runs(folder: str, limit: int) -> list[PastRun]:
     """Return summaries of a cluster's latest runs, newest first.
 
     If the same layouts were rehearsed several times, only the newest rehearsal is listed. Rehearsals do not
-    count toward ``limit``.
+    count toward ``limit``. The watch's last probe is listed too.
     """
     paths = list_journals(folder)[: limit + MAX_REHEARSALS]
     runs: list[PastRun] = []
@@ -165,6 +174,9 @@ def read_past_runs(folder: str, limit: int) -> list[PastRun]:
             runs.append(run)
         if len(runs) - len(rehearsed) == limit:
             break
+    if lines := read_journal(locate_daily_probe(folder)):
+        daily = journal.summarize_run(lines, has_ended=True)
+        runs.insert(sum(run["begun_at"] >= daily["begun_at"] for run in runs), daily)
     return runs
 
 

@@ -26,9 +26,12 @@ from pve_corosync.report import PastRun
 from pve_corosync.results import is_preview, is_success
 from pve_corosync.run.apply import AGAIN, BACK, LAST, NEXT
 from pve_corosync.run.run import LOOK_EVERY_S, Displaced, journal_command
+from pve_corosync.tools.packets import WINDOW
 
 #: how many of the latest runs a diagnosis reads from the journals, not counting rehearsals.
 MAX_PAST_RUNS = 20
+#: seconds after its call by which a port test has ended on every node that still answers.
+PORT_TEST_S = WINDOW + 1
 
 
 class MasterRunBackend(base.BaseBackend):
@@ -47,6 +50,7 @@ class MasterRunBackend(base.BaseBackend):
         self.bus_gone = False
         self._give_way: Callable[[], bool] = lambda: False
         self._is_displaced = False
+        self._background_journal = ""
 
     # -- one run at a time
 
@@ -86,6 +90,24 @@ class MasterRunBackend(base.BaseBackend):
             finally:
                 self._give_way = lambda: False
 
+    @contextlib.contextmanager
+    def lock_in_background(self, journal: str, must_stop: Callable[[], bool]) -> Iterator[None]:
+        """Hold the cluster's lock for work that displaces no run, yields to all, and fires no events.
+
+        :param journal: The file to write in place of a run's journal.
+        :param must_stop: Returns whether the work must end although nobody wants the lock yet.
+        :raises RunError: A run holds the lock.
+        """
+        owner = {"jid": self.jid, "gives_way": True, "is_background": True}
+        with cluster_store.locked(self.folder, owner, lambda holder: False) as give_way:
+            self._background_journal = journal
+            self._give_way = lambda: give_way() or must_stop()
+            try:
+                yield
+            finally:
+                self._background_journal = ""
+                self._give_way = lambda: False
+
     def stop_if_displaced(self) -> None:
         """Release the cluster's lock and raise :class:`Displaced` if a command with precedence waits for it.
 
@@ -111,9 +133,10 @@ class MasterRunBackend(base.BaseBackend):
             return
         self.stop_if_displaced()
         previous = self.master.on_wait
+        ports_free_at = time.monotonic() + (PORT_TEST_S if function == "pve_probe.links" else 0)
 
         def check(awaited: Collection[str]) -> None:
-            if function != "pve_probe.links":
+            if time.monotonic() >= ports_free_at:
                 self.stop_if_displaced()
             previous(awaited)
 
@@ -163,7 +186,7 @@ class MasterRunBackend(base.BaseBackend):
 
     @property
     def journal(self) -> str:
-        return os.path.join(self.folder, f"{self.jid}.jsonl")
+        return self._background_journal or os.path.join(self.folder, f"{self.jid}.jsonl")
 
     def _earlier_journals(self) -> list[str]:
         return [path for path in cluster_store.list_journals(self.folder) if path != self.journal]
@@ -222,6 +245,8 @@ class MasterRunBackend(base.BaseBackend):
             header |= {"by": self.master.user, "command": self.master.command}
         row = {"event": event, "time": round(time.time(), 2), "at": self.elapsed()} | header | data
         files.append_line(self.journal, json.dumps(row, default=str))
+        if self._background_journal:
+            return
         try:
             self.master.fire(row, f"corosync/{self.name}/run/{self.jid}/{tag}")
         except Exception as exc:

@@ -26,6 +26,9 @@ from pve_corosync.rules.networks import describe_instability
 from pve_corosync.rules.totem import CRYPTO_OFF
 from pve_corosync.texts import lasting
 
+#: seconds for which a passed probe lets status promise that a failover would work.
+PROMISE_S = 7 * 86400
+
 
 @dataclass(frozen=True)
 class NextOutage:
@@ -35,9 +38,8 @@ class NextOutage:
     inquorate: tuple[str, ...] = ()  #: the nodes that would lose quorum
     failover: Failover | None = None  #: the failover that status would name; None if none is needed
     obstacles: tuple[Finding, ...] = ()  #: errors that block the failover or make it skip nodes
-    #: ``{"at", "ok", "summary", "codes"}`` of the last probe of the failover's layout, or of the last
-    #: successful change to it; see ``journal.find_last_test``. A failed test of SSH on the layout's primary
-    #: network takes precedence.
+    #: the last probe of the failover's layout, or the last successful change to it; see
+    #: ``journal.find_last_test``. A failed test of SSH on the layout's primary network takes precedence.
     test: dict[str, Any] | None = None
     up: bool = False  #: whether links are already up on the failover's networks
 
@@ -225,11 +227,9 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
     if outage.ok and networks and diagnosis.networks.unstable.keys() >= {*networks}:
         fault = describe_instability(diagnosis.networks, networks[0])
         return format_message("network-fails/unstable", network=network, networks=networks, fault=fault)
-    if outage.up and outage.ok:
-        return format_message("network-fails/up", network=network, networks=networks)
-    # No test of the failover is known. Call it untested only if the diagnosis has the past runs, which it
-    # lacks on a console, and at the end of most runs.
-    if not test:
+    if not test or (test["ok"] and (not test["is_complete"] or diagnosis.now - test["at"] > PROMISE_S)):
+        # Call the failover untested only if the diagnosis has the past runs, which it lacks on a console, and
+        # at the end of most runs.
         key = "network-fails/untested" if diagnosis.past_runs else "network-fails"
         return format_message(key, network=network, networks=networks)
     fields = {"networks": networks, "ago": lasting(diagnosis.now - test["at"]), "why": test["summary"]}

@@ -156,9 +156,10 @@ def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
 
 
 def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | None:
-    """Return ``{"at", "ok", "summary", "codes"}`` of the last test of a layout's links, or None.
+    """Return ``{"at", "ok", "summary", "codes", "is_complete"}`` of the last test of a layout, or None.
 
-    ``codes`` are the codes of the test's findings. A rehearsal by ``corosync.probe`` is a test, and so is a
+    ``codes`` are the codes of the test's findings, and ``is_complete`` says whether the nodes have also
+    logged in to each other. A rehearsal by ``corosync.probe`` is a test, and so is a
     successful change to the layout. A passed test no longer counts if the layout has other addresses or ports
     now. A failed test counts until the layout is tested again. It is ignored from the start if a network of
     the pillar's layout was down during the test. A test that only missed an address gives None.
@@ -177,7 +178,8 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
             if ok and phase.get("fingerprint") != layout.fingerprint:
                 return None
             details = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
-            return details | {"at": run["begun_at"], "ok": ok}
+            is_complete = any(row.get("ssh_error") == "" for row in run["phases"])
+            return details | {"at": run["begun_at"], "ok": ok, "is_complete": is_complete}
     return None
 
 
@@ -185,7 +187,7 @@ def find_ssh_failure(past: Iterable[PastRun], layouts: Layouts, network: str) ->
     """Return the last test of SSH on a network if it has failed, in the form of :func:`find_last_test`.
 
     Only a later rehearsal or exit checklist that passes SSH on this network cancels a failure. A change of
-    the links does not, because it logs in nowhere.
+    the links does not, because it logs in nowhere. ``can_earn_ban`` says whether sshd has refused a login.
 
     :param past: The runs as :func:`summarize_run` returns them, the newest first.
     """
@@ -199,6 +201,7 @@ def find_ssh_failure(past: Iterable[PastRun], layouts: Layouts, network: str) ->
                     "ok": False,
                     "summary": phase["ssh_error"],
                     "codes": [SSH_REFUSED],
+                    "can_earn_ban": bool(phase.get("can_earn_ban")),
                 }
                 return test if phase["ssh_error"] else None
     return None
@@ -309,6 +312,8 @@ def _summarize_phase(lines: list[dict]) -> dict:
         row["error"] = texts[0] if texts else row["summary"]
     if (ssh_error := _read_ssh_test(row, checks, problems)) is not None:
         row["ssh_error"] = ssh_error
+    if any(item.get("data", {}).get("can_earn_ban") for item in end.get("findings") or ()):
+        row["can_earn_ban"] = True
     return row
 
 

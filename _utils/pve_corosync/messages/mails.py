@@ -1,4 +1,4 @@
-"""The phrases from which the subject lines of the watch's mails are built, and its mail on cluster.fw."""
+"""The phrases of the subject lines of the watch's mails, and its mails on cluster.fw and the probe."""
 
 TEXT = """
 mail-subject/failover | failed over to {target} at {time}
@@ -20,5 +20,9 @@ mail-subject/endangered | {cluster}: VM {guests:and} is about to LOSE DATA
 mail-subject/firewall | {cluster}: cluster.fw had lost the entries for the moved node names
 mail/firewall-restored | The watch has restored the entries that keep SSH and the web interface open to the nodes, and closed to their neighbours.
 mail/firewall-lost | The watch could not restore the entries that keep SSH and the web interface open to the nodes, and closed to their neighbours.
+mail-subject/probe | {cluster}: the daily probe has found that a failover would not work
+mail/probe | The cluster works now, but the daily rehearsal of its failovers has failed.
+mail/probe-again | After the repair, test again: {salt-run:corosync.probe cluster={cluster}}
+mail/probe-stopped | To earn no ban, the watch probes no more until this has passed after the repair: {salt-run:corosync.probe cluster={cluster}}
 mail-subject/other | the cluster needs attention
 """  # noqa: E501

@@ -5,7 +5,6 @@ no-failover | {cluster} has quorum{place}, but {why}.
 no-failover/test | {cluster} has quorum{place}, but {why}. Repair that, then test again:
 network-fails | if {network} fails, a failover to {networks:and} should work
 network-fails/untested | if {network} fails, a failover to {networks:and} should work: not rehearsed lately
-network-fails/up | if {network} fails, a failover to {networks:and} would work: {networks:it is|they are} up
 network-fails/tested | if {network} fails, a failover to {networks:and} would work: rehearsed {ago} ago
 network-fails/failed | if {network} fails, a failover to {networks:and} would not work: {why} ({ago} ago)
 network-fails/cards | if {network} fails, a failover to {networks:and} helps only while {cards:and} {cards:works|work}: both networks need {cards:it|them}

@@ -26,7 +26,7 @@ from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, judge_stability, measure
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 from pve_corosync.run.survey import complete_facts
-from pve_corosync.verification.ssh_refusal import describe_refusal
+from pve_corosync.verification.ssh_refusal import can_earn_ban, describe_refusal
 from pve_corosync.verification.web_port import check_handshakes
 
 Row = TypeVar("Row")
@@ -35,7 +35,9 @@ WEB_WAIT_S = 15.0
 
 
 @phase
-def probe(run: Phase, needs_failover: bool = False) -> Result:
+def probe(
+    run: Phase, needs_failover: bool = False, is_typed: bool = True, is_tentative: bool = False
+) -> Result:
     """Test whether a change to the request's layout would work, without making the change.
 
     This tests the ports of the links that the layout or its steps add, the corosync.conf of each step, SSH
@@ -44,6 +46,8 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     :param needs_failover: Whether the caller rehearses the cluster's failovers. If the layout is active and
         has no link to test, the probe then fails unless the cluster would survive the loss of any one
         network.
+    :param is_typed: False for the watch, which must not answer a refused login with logins on other networks.
+    :param is_tentative: Whether a failure will be repeated before it counts. A refused login never is.
     """
     observed, findings = run.gather()
     if run.refused(findings):
@@ -79,16 +83,17 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
         run.add_findings(*errors(plan.findings, request.force))
     if result == "done":
         result = _test_nodes(run, plan, observed)
-    if result == "failed" and needs_failover:
+    if result == "failed" and needs_failover and is_typed:
         run.add_findings(*suggest_edit(run, observed))
     if result == "done" and not active and run.add_problems(errors(plan.findings)):
         result = run.ends("failed", errors(plan.findings, request.force)[0]["text"])
     if result == "done":
         tested = run.report["tested"] = _list_tested(run, links, plan)
         run.report["summary"] = _describe_tested([layout.name], tested)
+    counts = result == "done" or not is_tentative or can_earn_ban(run.report["findings"])
     if result == "failed" and (down := _find_outage(run, observed)):
         run.backend.write_journal(journal.INCONCLUSIVE, down=sorted(down))
-    elif not active and layout.name != request.config.default_layout:
+    elif counts and not active and layout.name != request.config.default_layout:
         # The layout is that of a failover, so store on the nodes whether its rehearsal has passed. The nodes'
         # metrics show that result, and cover no other rehearsals.
         run.give_back(request.nodes, rehearsed={"layout": layout.name, "ok": result == "done"})
@@ -96,15 +101,19 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
 
 
 def probe_failovers(request: Request, backend: MasterBackend) -> Report:
-    """Rehearse each failover that the loss of one network, or of all links, would need; return one report.
+    """Rehearse each failover that the loss of one network, or of all links, would need; return one report."""
+    return probe_layouts(request, backend, choose_layouts(request, backend.gather()[0]))
+
+
+def probe_layouts(request: Request, backend: MasterBackend, names: list[str], **how: bool) -> Report:
+    """Rehearse the failovers to some layouts, with the options of :func:`probe`; return one report.
 
     The rehearsals stop at the first failure. The nodes' metrics show only the latest result, and a later
     success must not hide that failure.
     """
-    names = _choose_layouts(request, backend.gather()[0])
     reports = []
     for number, name in enumerate(names, 1):
-        report = probe(request.with_layout(name), backend, needs_failover=True)
+        report = probe(request.with_layout(name), backend, needs_failover=True, **how)
         if report["retcode"]:
             if names[number:]:
                 report["next"].append(format_message("not-rehearsed", layouts=names[number:]))
@@ -113,7 +122,7 @@ def probe_failovers(request: Request, backend: MasterBackend) -> Report:
     return _merge_reports(reports)
 
 
-def _choose_layouts(request: Request, observed: Cluster) -> list[str]:
+def choose_layouts(request: Request, observed: Cluster) -> list[str]:
     """Return the names of the layouts to rehearse: normally those of the possible failovers.
 
     If the pillar's layout is not active or has a link that is down, only that layout is rehearsed, because

@@ -1,7 +1,7 @@
 """Composes and sends the mails of an armed watch.
 
 A mail has the first paragraph of status. It is sent after a failover or failback, or for a lasting condition
-(``watch.mail_topics``). Only the mails on single VMs go without status.
+(``watch.mail_topics``). Only the mails on single VMs and on the daily probe go without status.
 
 A check only queues the mails, in the cluster's folder on the master. They are handed to a node once the
 watch's lock is free and no run is due, so that no mail delays a failover. The node sends them to root
@@ -19,7 +19,7 @@ from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.network_failure import find_faulty_networks
-from pve_corosync.findings import Finding, found
+from pve_corosync.findings import Finding, errors, found
 from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
@@ -27,6 +27,7 @@ from pve_corosync.plan import phases
 from pve_corosync.render.screen_blocks import format_verdict
 from pve_corosync.report import Report, Verdict
 from pve_corosync.verification import web_port
+from pve_corosync.verification.ssh_refusal import can_earn_ban
 from pve_corosync.watch import readiness
 from pve_corosync.watch.followup import REST_TRIES
 from pve_corosync.watch.mail_subject import format_subject
@@ -148,16 +149,17 @@ def queue_verdict(store: WatchStore, state: State, verdict: Verdict, diagnosis: 
     return queue_mail(store, state, format_subject(state, verdict, diagnosis), "\n".join(lines))
 
 
-def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> State:
+def queue_mail(store: WatchStore, state: State, subject: str, text: str, *news: str) -> State:
     """Queue a mail with this text, plus the paragraphs that the watch's saved state calls for.
 
     These report the outcome of a failover or failback that is not mailed yet, and why the watch is blocked.
 
+    :param news: Topics of the text that the state does not have.
     :returns: The state in which that move and that blocker count as mailed.
     """
     kept = state.mail
     paragraphs = [*kept.notes[:1], text, *kept.notes[1:]]
-    topics = sorted(kept.since)
+    topics = [*sorted(kept.since), *news]
     if period := state.blocked:
         if period.blocker.kind not in (readiness.OUTAGE, readiness.NO_NETWORK):
             # Add a paragraph on why the watch cannot act, unless the reason is the present outage (OUTAGE) or
@@ -175,6 +177,15 @@ def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> Stat
     seconds = SAME_NEWS_S if is_urgent else ROUTINE_S
     store.queue_mail(Mail(subject=subject, body="\n\n".join(paragraphs), key=key, seconds=seconds))
     return replace(state, mail=replace(kept, move="", notes=[]))
+
+
+def queue_failed_probe(store: WatchStore, state: State, ended: dict) -> State:
+    """Queue a mail with the errors in the last line of the daily probe's journal; see :func:`queue_mail`."""
+    causes = [*map(_format, errors(ended["findings"]))] or [ended["summary"]]
+    key = "mail/probe-stopped" if can_earn_ban(ended["findings"]) else "mail/probe-again"
+    paragraphs = [format_message("mail/probe"), *causes, format_message(key, cluster=store.name)]
+    subject = format_message("mail-subject/probe", cluster=store.name)
+    return queue_mail(store, state, subject, "\n\n".join(paragraphs), "probe")
 
 
 def queue_ended_vms(store: WatchStore, ended: list[Finding]) -> None:

@@ -194,6 +194,9 @@ class State:
     mail: MailState = field(default_factory=MailState)
     #: when the watch last tried to sync nodes that still differ from the master's code
     synced: float = 0.0
+    #: the earliest time for the next try of the daily probe; 0 until the cluster was first seen calm
+    probe_after: float = 0.0
+    has_probe_failed: bool = False  #: whether a check has seen that the last daily probe has failed
 
     @classmethod
     def from_dict(cls, row: dict) -> State:
