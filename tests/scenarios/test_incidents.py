@@ -42,6 +42,14 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "two routed networks are silent, and the first one is down": """
+        one link, two spares/3/generated: Proxmox's firewall is on; public is routed; lan is routed;
+        public fails; private fails on pve2; the watch checks""",
+    "the only link loses packets, and the routed substitute is down": """
+        guide/3/bare/routed=public: public fails; private loses 30 %""",
+    "a node without quorum keeps a link to one other, and the routed substitute is down": """
+        home lab, spare card/3/bare/routed=bulk: bulk fails; lan fails on pve3; operator;
+        cable fails on pve2""",
     "a daemon pauses while the names return to a network that filters": """minimum, migration network/2/bare:
         leave_lossy_links is on; lan passes 100 echoes a second; lan closes the test ports; lan fails;
         operator; lan returns; Corosync keeps pausing on pve1 after change 4; failback""",

@@ -24,6 +24,7 @@ from pve_corosync.diagnosis.failback_wait import list_uptimes
 from pve_corosync.diagnosis.failover_search import Failover, search_failover
 from pve_corosync.diagnosis.pillar_edit import PillarEdit, find_pillar_edit
 from pve_corosync.findings import Finding, errors
+from pve_corosync.history.journal import find_closed_networks
 from pve_corosync.messages import format_message, name_nodes
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.derived_layouts import Layouts
@@ -33,6 +34,9 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import PastRun
 from pve_corosync.rules.networks import describe_instability
 from pve_corosync.texts import lasting, on_purpose
+
+#: seconds for which a failed test of a link's port counts. The daily probe renews it before then.
+PORT_MEMORY_S = 2 * 86400
 
 
 @dataclass(frozen=True)
@@ -176,17 +180,32 @@ class Diagnosis:
             failed[network] = list(dict.fromkeys([*failed.get(network, ()), *pairs]))
         return failed
 
+    def find_failed_ports(self, layout: Layout) -> dict[str, float]:
+        """Return ``{network: age in seconds}`` of the failed port tests on networks that a layout would link.
+
+        Such a result counts for two days, and not once a link on that network is up.
+        """
+        ages = {name: self.now - at for name, at in self._closed_networks.items()}
+        new = {link.network for link in layout.links.values()}.intersection(ages)
+        new -= {*self.topology.alive(), *self.failed_networks}
+        return {name: ages[name] for name in sorted(new) if ages[name] < PORT_MEMORY_S}
+
+    @cached_property
+    def _closed_networks(self) -> dict[str, float]:
+        return find_closed_networks(self.past_runs, self.layouts)
+
     def without(self, nodes: Iterable[str]) -> Diagnosis:
         """Return a new diagnosis of the same facts in which these nodes are skipped, too.
 
-        The new diagnosis has no findings, past runs, console, pillar edit or other optional input, except the
-        fast ping settings, the time and ``may_derive``.
+        The new diagnosis has no findings, console, pillar edit or other optional input, except the past runs,
+        the fast ping settings, the time and ``may_derive``.
         """
         return Diagnosis(
             self.observed,
             self.layouts,
             self.wanted,
             skip=[*self.skip, *nodes],
+            past=self.past_runs,
             fast=self.fast_ping,
             now=self.now,
             may_derive=self.may_derive,

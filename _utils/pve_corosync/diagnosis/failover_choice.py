@@ -10,6 +10,7 @@ a failover, and this file hands the layouts to ``failover_search.py`` in this or
   would apply an edit of the pillar, or return to a network that the operator has left for maintenance.
 
 In an outage, a layout that leaves Corosync on a slow network comes after the layouts with a stable network.
+A layout that needs a link whose port has failed its last test comes after all others, but is still tried.
 """
 
 from __future__ import annotations
@@ -28,6 +29,10 @@ from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.tools import datacenter
+
+#: seconds after which a network whose port test has failed ranks before those that have failed just now, so
+#: that the watch tries each of them again.
+RETEST_S = 120
 
 
 def choose_failover(diagnosis: Diagnosis, first: str, force: Iterable[str] = ()) -> Failover:
@@ -228,6 +233,15 @@ class _Choice:
 
         :param defined: The pillar's layouts to consider. The derived layouts are added here.
         """
+        postponed: dict[bool, list[dict[str, Layout]]] = {False: [], True: []}
+        for group in self._list_groups_by_fit(defined):
+            failed = {name: self.diagnosis.find_failed_ports(layout) for name, layout in group.items()}
+            yield {name: layout for name, layout in group.items() if not failed[name]}
+            for name in filter(failed.get, group):
+                postponed[min(failed[name].values()) < RETEST_S].append({name: group[name]})
+        yield from postponed[False] + postponed[True]
+
+    def _list_groups_by_fit(self, defined: dict[str, Layout]) -> Iterator[dict[str, Layout]]:
         fitting = {name: layout for name, layout in defined.items() if self.is_suitable(layout)}
         yield fitting
         for layout in self.list_derived():

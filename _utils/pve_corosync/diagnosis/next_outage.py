@@ -262,6 +262,19 @@ def build_report(diagnosis: Diagnosis) -> dict[str, Any]:
     }
 
 
+def note_failed_ports(diagnosis: Diagnosis, conclusion: Conclusion) -> Conclusion:
+    """Put a repair before the advised failover, if that needs a link whose port has failed its last test.
+
+    The command stays, because the network may work again by now.
+    """
+    failover = conclusion.command.failover
+    name = "" if failover is None else failover.get("layout", commands.FAILOVER)
+    if not diagnosis.layouts.has(name) or not (ages := diagnosis.find_failed_ports(diagnosis.layouts[name])):
+        return conclusion
+    note = format_message("failed-ports", networks=[*ages], ago=lasting(min(ages.values())))
+    return replace(conclusion, notes=[note, *conclusion.notes], after_repair=[*ages])
+
+
 def diagnose_blocked_failover(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a healthy cluster whose failover would not work if a network failed."""
     outage = predict_outage(diagnosis)

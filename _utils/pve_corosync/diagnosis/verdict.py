@@ -92,6 +92,7 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
 def judge(case: Diagnosis) -> Verdict:
     """Return the verdict on a diagnosis."""
     conclusion = next(filter(None, (rule(case) for rule in RULES)), None) or health.conclude(case)
+    conclusion = next_outage.note_failed_ports(case, conclusion)
     kind, command = conclusion.kind, conclusion.command
     notes = ha_notes.describe_reset(case.nodes, case.now) or ha_notes.describe_stall(case.observed)
     notes += [*command.notes, *conclusion.notes, *lost_addresses.describe_pillar_edits(case)]

@@ -207,6 +207,24 @@ def find_ssh_failure(past: Iterable[PastRun], layouts: Layouts, network: str) ->
     return None
 
 
+def find_closed_networks(past: Iterable[PastRun], layouts: Layouts) -> dict[str, float]:
+    """Return ``{network: time}`` of the networks on which the last test of a link's port has failed.
+
+    :param past: The runs as :func:`summarize_run` returns them, the newest first.
+    """
+    closed: dict[str, float] = {}
+    passed: set[str] = set()
+    for run in past:
+        for phase in reversed(run.get("phases") or ()):
+            for network in {*phase.get("closed_networks", ())} - passed:
+                closed.setdefault(network, phase["ended_at"])
+            if LINK_TESTS.get((phase["phase"], phase.get("result", ""))) and layouts.has(
+                phase.get("layout", "")
+            ):
+                passed.update(link.network for link in layouts[phase["layout"]].links.values())
+    return closed
+
+
 def _lacked_only_an_address(phase: dict[str, Any]) -> bool:
     """Return whether a test missed an address on a node, and measured no fault.
 
@@ -312,6 +330,9 @@ def _summarize_phase(lines: list[dict]) -> dict:
         row["error"] = texts[0] if texts else row["summary"]
     if (ssh_error := _read_ssh_test(row, checks, problems)) is not None:
         row["ssh_error"] = ssh_error
+    filtered = [item["data"] for item in problems if item["code"] == "port-filtered"]
+    if closed := {data["network"] for data in filtered if "network" in data and not data.get("forced")}:
+        row["closed_networks"] = sorted(closed)
     if any(item.get("data", {}).get("can_earn_ban") for item in end.get("findings") or ()):
         row["can_earn_ban"] = True
     return row

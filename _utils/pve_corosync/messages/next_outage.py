@@ -3,6 +3,7 @@
 TEXT = """
 no-failover | {cluster} has quorum{place}, but {why}.
 no-failover/test | {cluster} has quorum{place}, but {why}. Repair that, then test again:
+failed-ports | But no test packet passed on {networks:and} {ago} ago. Repair {networks:it|them}, or open Corosync's UDP ports there, and then type that command.
 network-fails | if {network} fails, a failover to {networks:and} should work
 network-fails/untested | if {network} fails, a failover to {networks:and} should work: not rehearsed lately
 network-fails/tested | if {network} fails, a failover to {networks:and} would work: rehearsed {ago} ago

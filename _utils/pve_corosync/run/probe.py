@@ -223,7 +223,8 @@ def _ways(key: str, link: LinkTest, results: dict, apart: list[list[str]]) -> It
 def _on(
     link: LinkTest, code: str, case: str, nodes: list[str], severity: str | None = None, **words: Any
 ) -> Finding:
-    return found(code, case, severity=severity, link=link.link, port=link.port, nodes=nodes, words=words)
+    data: dict[str, Any] = {"link": link.link, "network": link.network, "port": link.port, "nodes": nodes}
+    return found(code, case, severity=severity, words=words, **data)
 
 
 def _silent(link: LinkTest, results: dict, cluster: Cluster) -> Iterator[Finding]:
@@ -252,9 +253,7 @@ def _shut(link: LinkTest, ways: list[Way], every: list[Way], cluster: Cluster) -
         nodes = [node for node in sorted(link.addresses) if any(node in pair for pair in dead)]
         pairs = join_pairs(dead, cluster.layout.nodes)
         command = commands.salt(map(cluster.get_minion, nodes), "state.apply corosync.firewall")
-        yield _on(
-            link, "port-filtered", "down", nodes, severity, network=link.network, pairs=pairs, command=command
-        )
+        yield _on(link, "port-filtered", "down", nodes, severity, pairs=pairs, command=command)
     for way, severity in shut.items():
         if way.pair not in dead:
             nodes = [way.source, way.target]
@@ -521,5 +520,5 @@ def after(run: Run, numbers: set[int], observed: Cluster) -> list[Finding]:
         for one, two in permutations(sorted(link.addresses), 2):
             if one in nodes and nodes[one].seen(two, link.link) is False:
                 rule = rule_to_add(one, layout.minion(one), link.addresses[two], link.port)
-                findings.append(_on(link, "port-suspect", "", [two, one], network=link.network, rule=rule))
+                findings.append(_on(link, "port-suspect", "", [two, one], rule=rule))
     return findings

@@ -18,6 +18,7 @@ from pve_corosync.findings import errors
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.keys import ANY_LAYOUT
 from pve_corosync.plan.request import Request, build_request
+from pve_corosync.report import PastRun
 from pve_corosync.run.planning import plan_request
 
 
@@ -29,22 +30,24 @@ def can_choose_layout(policy: WatchPolicy, layouts: Collection[str]) -> bool:
     return policy.failover == ANY_LAYOUT and ANY_LAYOUT not in layouts
 
 
-def choose_failover(request: Request, observed: Cluster) -> Failover:
+def choose_failover(request: Request, observed: Cluster, past: Collection[PastRun] = ()) -> Failover:
     """Return the failover that status would recommend.
 
     The result has no layout if Corosync would have to be restarted. Nor has it one if heavy traffic, such as
     a migration, explains every fault that would call for a failover (``load.is_only_full``).
+
+    :param past: The latest runs, whose failed port tests order the networks.
     """
-    diagnosis = diagnose_request(request, observed)
+    diagnosis = diagnose_request(request, observed, past=past)
     if load.is_only_full(diagnosis.networks):
         return Failover()
     failover = advise_failover(diagnosis).failover
     return failover if failover.strategy == "live" else Failover()
 
 
-def format_advised_command(request: Request, observed: Cluster) -> str:
+def format_advised_command(request: Request, observed: Cluster, past: Collection[PastRun] = ()) -> str:
     """Return the command line for the result of :func:`choose_failover`; "" if there is no such failover."""
-    failover = choose_failover(request, observed)
+    failover = choose_failover(request, observed, past)
     if not failover.layout:
         return ""
     return diagnose_request(request, observed).layout_command(failover.layout, failover.skip).line

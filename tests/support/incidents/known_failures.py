@@ -134,25 +134,6 @@ KNOWN_FAILURES = {
         "The failed step leaves no record, so its priorities look like a pillar edit. The verdict is right.",
         faults=("the pillar skips pve3", "lan fails", "cable fails after change 1"),
     ),
-    "two routed networks are silent, and the first one is down": KnownFailure(
-        """one link, two spares/3/generated: Proxmox's firewall is on; public is routed; lan is routed;
-        public fails; private fails on pve2; the watch checks""",
-        "watch: it did not end this: quorum: none on pve2, though lan connects all",
-        "Each check forgets the failed port test. The screen of a typed failover names the other network.",
-    ),
-    "the only link loses packets, and the routed substitute is down": KnownFailure(
-        "guide/3/bare/routed=public: public fails; private loses 30 %",
-        "progress: salt-run corosync.failover avoid-private-via-public has just changed nothing, "
-        "and is named again",
-        "Status forgets the port test that has refused the failover, and presumes a firewall again.",
-    ),
-    "a node without quorum keeps a link to one other, and the routed substitute is down": KnownFailure(
-        """home lab, spare card/3/bare/routed=bulk: bulk fails; lan fails on pve3; operator;
-        cable fails on pve2""",
-        "progress: salt-run corosync.failover avoid-cable+lan-via-bulk has just changed nothing, "
-        "and is named again",
-        "Status forgets the port test that has refused the failover, and presumes a firewall again.",
-    ),
     "a console must move the names, and Proxmox's firewall admits SSH only on their network": KnownFailure(
         "minimum/2/bare: Proxmox's firewall is on; lan fails; the master is cut off",
         "progress: salt-call --local corosync.failover avoid-lan-via-ring0 was named, "

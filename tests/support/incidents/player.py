@@ -467,10 +467,13 @@ class Player(
         return command, tuple(verdict.get("on") or [console] if command.startswith("salt-call") else ())
 
     def _is_for_later(self, verdict):
-        """Return whether a verdict says "repair the network, then fail back", and the repair is to come."""
+        """Return whether a verdict says "repair the network, then type this", and the repair is to come."""
         sim = self.world.sim
         is_down = bool(sim.dead - {self.sequence.uncabled} or sim.losses or sim.size_limits or sim.flaps)
         awaited = verdict.get("after_repair") or ()
+        if "failover" in verdict:  # nobody waits with that for a network that works
+            pairs = [*itertools.combinations(self.world.running, 2)]
+            return not all(sim.alive(network, *pair) for network in awaited for pair in pairs)
         return bool(awaited) and (is_down or (self.sequence.uncabled in awaited and not self.is_over))
 
     def _can_know(self, consoles):

@@ -56,7 +56,7 @@ def test_a_filtered_port_is_an_error():
     verdict = probe.judge(links, as_cluster(observed()), told(links, shut=[("0 public", "pve1", "pve2")]))
     (problem,) = verdict["findings"]
     assert (problem["code"], problem["severity"]) == ("port-filtered", "error")
-    assert problem["data"] == {"link": 0, "port": 5405, "nodes": ["pve1", "pve2"]}
+    assert problem["data"] == {"link": 0, "network": "public", "port": 5405, "nodes": ["pve1", "pve2"]}
     ways = [format_message("from-to", source="pve1", to="pve2")]
     assert format_message("probed/shut", link="0 public", ways=ways) in verdict["summary"]
 
