@@ -49,8 +49,7 @@ def probe(
     packet loss and path MTU. It also has Corosync check the new files, and tries SSH over the layout's
     primary network, as replication would. For a blocked port, the report shows the firewall rule to add.
 
-    Status, fleet and metrics show the latest result. To run it every night, see monitoring.md in the
-    manual.
+    Status, fleet and metrics show the latest result. An armed watch probes once a day.
 
     layout
         The layout to test. By default, each failover that the loss of one network, or of all links, would

@@ -106,7 +106,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'the failover to layout {{ $labels.layout }} was not rehearsed for {{ $value | humanizeDuration }}'
-          action: 'look at the schedule of the Salt master'
+          action: 'salt-run corosync.probe'
       - alert: CorosyncDrift
         expr: pve_corosync_drift == 1
         for: 5m

@@ -118,7 +118,7 @@ tests:
           - exp_labels: {severity: warning, instance: pve1, layout: degraded}
             exp_annotations:
               summary: 'the failover to layout degraded was not rehearsed for 3d 1h 0m 0s'
-              action: 'look at the schedule of the Salt master'
+              action: 'salt-run corosync.probe'
       - eval_time: 6m
         alertname: CorosyncRunFailed
         exp_alerts:

@@ -11,7 +11,6 @@ login, or a failure that the next try repeats.
 from __future__ import annotations
 
 import contextlib
-import os
 from dataclasses import replace
 
 from pve_corosync.adapters import cluster_store
@@ -85,7 +84,8 @@ def run(managed: ManagedCluster, kept: WatchStore, seen: Answers) -> None:
         report = rehearsal.probe_layouts(request, managed, names, is_typed=False, is_tentative=not is_repeat)
         has_failed = _has_failed(cluster_store.read_journal(attempt))
         if not report["retcode"] or can_earn_ban(report["findings"]) or (has_failed and is_repeat):
-            os.replace(attempt, result)
+            files.replace(result, files.read(attempt) or b"", 0o600)
+            files.remove(attempt)
             if report["retcode"]:  # have the next event start the check that mails it
                 kept.record_check(managed.minions.values(), seen.asked, seen.asked)
 

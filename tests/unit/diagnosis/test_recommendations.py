@@ -25,13 +25,14 @@ def _clock(monkeypatch):
 
 def run(days, layout="degraded", phase="links", result="reached"):
     fingerprint = load_config(pillar()).get_layout(layout).fingerprint
+    logins = {"layout": layout, "ssh_error": ""} if (phase, result) == ("probe", "done") else {}
     return {
         "jid": "1",
         "layout": layout,
         "result": result,
         "begun_at": NOW - days * DAY,
         "ended_at": NOW - days * DAY + 9,
-        "phases": [{"phase": phase, "result": result, "fingerprint": fingerprint}],
+        "phases": [{"phase": phase, "result": result, "fingerprint": fingerprint} | logins],
     }
 
 
@@ -174,7 +175,7 @@ def test_a_test_that_failed_is_the_verdict_until_one_passes():
     assert failure in recommend(*careful(), past=[failed])[0]["verdict"]["text"], "though its links are up"
     failed["phases"][0]["codes"] = ["port-filtered"]
     forecast = recommend(*careful(), past=[failed])[0]["verdict"]["next"]["text"]
-    assert format_message("network-fails/up", **move) in forecast, "it was repaired since"
+    assert format_message("network-fails/untested", **move) in forecast, "it was repaired since"
     report = recommend(past=[run(0.1, phase="probe", result="done"), failed])[0]
     assert report["verdict"]["kind"] == "healthy"
     assert report["verdict"]["next"]["text"].endswith(
