@@ -36,7 +36,6 @@ from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.publication import publish_addresses
 from pve_corosync.run.request_commands import format_command
-from pve_corosync.run.ssh_ports import ask_ssh_ports
 from pve_corosync.verification import checklist, repairs
 from pve_corosync.verification.acceptance import check_layout
 from pve_corosync.verification.guest_disks import describe_loss
@@ -46,7 +45,6 @@ from pve_corosync.verification.guest_disks import describe_loss
 JOIN_WAIT = 320
 RESUME_WAIT = 150
 VERIFY_S = 60
-CONNECT_S = 3
 
 
 @procedure(reports_disarmed_ha=True)
@@ -152,9 +150,7 @@ def _choose_host(run: Procedure, join: Join) -> str:
     """
     hosts = join.list_hosts(run.request.layout)
     for host in hosts if len(hosts) > 1 else ():
-        port = ask_ssh_ports(run, join.node, join.member, host)["port"]
-        call = {"host": host, "port": port, "timeout": CONNECT_S}
-        if run.ask([join.node], "network.connect", call, WAIT)[0].get(join.node, {}).get("result"):
+        if run.query_node(join.node, "pvecm.try_ssh_port", {"target": join.member, "address": host})["open"]:
             return host
     return hosts[0]
 

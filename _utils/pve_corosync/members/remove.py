@@ -36,7 +36,7 @@ from pve_corosync.members.nodelist_entry import (
     plan_removal,
 )
 from pve_corosync.members.old_keys import revoke_old_keys
-from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
+from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.members.receives import end_receives_from, end_refused
 from pve_corosync.members.stranded_guests import advise_on_guest
 from pve_corosync.members.unlisted_node import locate_node
@@ -49,10 +49,8 @@ from pve_corosync.results import Result
 from pve_corosync.rules.all_rules import yielding
 from pve_corosync.rules.nodes import busy, describe_skipped
 from pve_corosync.run.link_ports import dismiss_node
-from pve_corosync.run.ssh_ports import ask_ssh_ports
 
 #: how long an address may take to answer on the port of ssh, in seconds.
-CONNECT_S = 3
 
 #: seconds after which an answer that refuses the removal is asked for again: the others may have answered
 #: before Corosync had noticed that the node is off.
@@ -144,9 +142,7 @@ def _plan_steps(request: Request, node: str, cluster: Cluster, with_device: bool
 def _only_cut_off(run: Procedure, node: str, member: str, addresses: set[str]) -> list[Finding]:
     """Return a finding if the node answers on any network: it is cut off then, and its guests run."""
     for address in sorted(addresses):
-        port = ask_ssh_ports(run, member, node, address)["port"]
-        call = {"host": address, "port": port, "timeout": CONNECT_S}
-        if run.ask([member], "network.connect", call, WAIT)[0].get(member, {}).get("result"):
+        if run.query_node(member, "pvecm.try_ssh_port", {"target": node, "address": address})["open"]:
             return [found("remove-alive", "ssh", node=node, address=address)]
     return []
 

@@ -75,6 +75,7 @@ watch-refused/by-hand |
 phase-failed/confirm | {node} did not accept the confirmation: {error}
     -> try again: {again}; to see the active layout: {salt-run:corosync.status}
 peer-unreachable | {node}: {why}
+login-not-tried | not asked, because this node is in no cluster and cannot log in there
 login-given-up | {why} Gave up after {count} failed logins, which can earn a ban: see "Lift a ban" in firewall.md in the manual
 lock-held | another run on this node is changing the links
     -> wait for it, then try again

@@ -112,10 +112,14 @@ class Peers:
         :param own: this node's facts. :param names: nodes to ask; default all.
         """
         node = Node("", own)
+        names = self.minions if names is None else names
+        if own and node.fresh:  # no peer knows its key yet, and ban tools count each refused login
+            self.why = dict.fromkeys(names, format_message("login-not-tried"))
+            return {}
         if self._known_hosts is None and node.mounted:
             del self._known_hosts
         self._members = (node.pmxcfs.get("members") or {}).get("nodelist") or {}
-        asked = self._each(self.minions if names is None else names, lambda name: self._facts(name, own))
+        asked = self._each(names, lambda name: self._facts(name, own))
         return {name: facts for name, facts in asked.items() if facts}
 
     def check(self, names: Iterable[str], conf: str) -> dict[str, str]:

@@ -139,6 +139,14 @@ def _ping(node: Node, source: str, peer: str, name: str, extra_s: float) -> bool
     return False if error in (errno.ENETUNREACH, errno.ENETDOWN) else answered
 
 
+def is_ssh_open(name: str, address: str, timeout: float) -> bool:
+    """Return whether a node's SSH port accepts connections at an address. Its sshd sees none."""
+    with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as connection:
+        connection.settimeout(timeout)
+        _prevent_handshake(connection)
+        return connection.connect_ex((address, ssh_ports.find_port(name, address))) == 0
+
+
 def _prevent_handshake(connection: socket.socket) -> None:
     """Make a socket answer the peer's SYN-ACK with a reset, so that the peer's sshd gets no connection.
 

@@ -93,6 +93,10 @@ class MemberFunctions:
     def pvesr_find_ssh_ports(self, name, target, address):
         return {"port": 22, "current": 22}
 
+    def pvecm_try_ssh_port(self, name, target, address):
+        port = self.pvesr_find_ssh_ports(name, target, address)["port"]
+        return {"open": self.network_connect(name, address, port, 3)["result"]}
+
     def network_connect(self, name, host, port, timeout):
         return {"result": (host, port) in self.open, "comment": ""}
 

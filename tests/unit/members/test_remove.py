@@ -146,7 +146,7 @@ def test_a_qdevice_stops_a_removal_until_the_pillar_gives_it_up():
     backend.sim.add_qdevice()
     report = remove(backend)
     assert codes(report) == ["remove-qdevice"]
-    reads = {"pvesr.find_ssh_ports", "network.connect", "pvesr.list", "pvecm.guests"}
+    reads = {"pvecm.try_ssh_port", "pvesr.list", "pvecm.guests"}
     assert {call[0] for call in backend.calls} == reads
     (item,) = [item for item in report["findings"] if item["code"] == "remove-qdevice"]
     assert item["data"] == {"nodes": ["pve1", "pve2"]} and "corosync:device" in item["remedy"]

@@ -84,6 +84,12 @@ def test_a_host_key_that_this_node_could_not_read_does_not_count(build_poller):
     assert poller.facts({})
 
 
+def test_a_freshly_installed_node_logs_in_nowhere(build_poller):
+    poller = build_poller({FIRST: DENIED})
+    assert poller.facts({"node": "pve1", "local": None}) == {}
+    assert poller.logins == {FIRST: []} and "pve2" in poller.why
+
+
 def test_a_refusal_does_not_delay_the_other_address(build_poller):
     poller = build_poller({FIRST: DENIED, SECOND: ANSWER})
     assert poller.poll(1)
@@ -113,7 +119,7 @@ def test_a_login_that_works_restarts_the_count(build_poller):
 def build_own_facts(**rows):
     """Return this node's facts with rows of ``/etc/pve/.members``, each given as ``(online, address)``."""
     nodelist = {name: {"online": online, "ip": address} for name, (online, address) in rows.items()}
-    return {"pmxcfs": {"members": {"nodelist": nodelist}}}
+    return {"authkey": {"sha256": "0"}, "pmxcfs": {"members": {"nodelist": nodelist}}}
 
 
 @pytest.mark.parametrize("before", [(True, FIRST), (False, FIRST)], ids=["about to stop", "stopped"])

@@ -28,3 +28,14 @@ def test_a_port_that_refuses_the_connection_has_answered(monkeypatch):
     with socket.socket() as closed:
         closed.bind(("127.0.0.2", 0))
         assert ping_port(monkeypatch, closed.getsockname()[1]) is True
+
+
+def test_sshd_gets_no_connection_from_the_test_of_its_port(monkeypatch):
+    accepted = []
+    for _ in range(3):
+        with socket.create_server(("127.0.0.2", 0)) as sshd:
+            monkeypatch.setattr(ssh_ports, "find_port", lambda *_call, port=sshd.getsockname()[1]: port)
+            assert ping.is_ssh_open("pve2", "127.0.0.2", 1)
+            accepted.append(bool(select.select([sshd], [], [], 0.05)[0]))
+    assert False in accepted
+    assert not ping.is_ssh_open("pve2", "127.0.0.2", 1)
