@@ -13,7 +13,7 @@ from pve_corosync.cluster.response_schemas import number, text
 from pve_corosync.diagnosis.master_host import check_master_host, locate_master
 from pve_corosync.findings import Finding, found
 from pve_corosync.node import free_space, stored_records
-from pve_corosync.plan import phases
+from pve_corosync.run.backend import ask_nodes
 
 PLACE = "master-place.json"
 #: seconds for which ``check_place`` caches whether the master runs inside the cluster. A master rarely moves
@@ -39,8 +39,7 @@ def check_place(managed: ManagedCluster, observed: Cluster) -> list[Finding]:
     failures: dict[str, str] = {}
 
     def query(function: str, call: dict[str, Any]) -> dict[str, Any]:
-        events = managed.call_nodes(nodes, function, call, managed.settings["gather_timeout"])
-        answers, errors = phases.values(nodes, events)
+        answers, errors = ask_nodes(managed, nodes, function, call, managed.settings["gather_timeout"])
         failures.update(errors)
         return answers
 

@@ -173,7 +173,7 @@ class BaselineGuard:
             else:
                 error = format_message("reboot/unreachable", node=name)
                 survey.errors["interface", name] = survey.errors["storage", name] = error
-        states, errors = self._ask(reachable, "corosync.storage_states", STATES_SCHEMA)
+        states, errors = self.run.ask(reachable, "corosync.storage_states", {}, ASK_S, form=STATES_SCHEMA)
         survey.errors.update({("storage", name): error for name, error in errors.items()})
         for name, storages in states.items():
             survey.add_storages(name, storages)
@@ -193,33 +193,19 @@ class BaselineGuard:
         return run.request.view(complete_facts(run.request, run.backend, observed, Purpose.INVENTORY))
 
     def _survey_guests(self, survey: Survey, node: str, ha_facts: dict[str, Any]) -> None:
-        reports, errors = self._ask([node], "ha_manager.at_reboot", HA_SCHEMA)
+        reports, errors = self.run.ask([node], "ha_manager.at_reboot", {}, ASK_S, form=HA_SCHEMA)
         if errors and ha_facts.get("configured") is not False:
             survey.errors["service", ""] = errors[node]
         elif not errors and not reports[node].get("disarmed"):
             # Add HA's services only while HA is armed. Otherwise their states do not show which guests run.
             survey.add_services(reports[node]["states"])
-        guests, errors = self._ask([node], "pve_guests.list", GUESTS_SCHEMA)
+        guests, errors = self.run.ask([node], "pve_guests.list", {}, ASK_S, form=GUESTS_SCHEMA)
         if errors:
             survey.errors["guest", node] = errors[node]
         else:
             survey.add_guests(
                 node, guests[node], {*(ha_facts.get("resources") or ()), *survey.service_states}
             )
-
-    def _ask(
-        self, nodes: Sequence[str], function: str, schema: dict
-    ) -> tuple[dict[str, Any], dict[str, str]]:
-        """Return the valid answers and the errors, by node."""
-        responses, errors = self.run.ask(nodes, function, {}, ASK_S)
-        answers = {}
-        for name, response in responses.items():
-            answer, error = response_schemas.checked(response, schema)
-            if error:
-                errors[name] = error
-            else:
-                answers[name] = answer or {}
-        return answers, errors
 
 
 def _describe_shortfalls(shortfalls: Iterable[Shortfall]) -> str:

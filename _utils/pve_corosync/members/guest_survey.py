@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from pve_corosync.cluster import guest_inventory
 from pve_corosync.cluster.guest_inventory import Inventory
-from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 
 
@@ -24,12 +23,10 @@ def read_inventory(run: Procedure, *members: str, **selection: str) -> Inventory
     """
     errors: dict[str, str] = {}
     for names in filter(None, (members[:1], members[1:])):
-        answers, failures = run.ask(names, "pve_guests.describe", selection, WAIT)
+        answers, failures = run.ask(
+            names, "pve_guests.describe", selection, WAIT, form=guest_inventory.SCHEMA
+        )
+        if answers:
+            return answers[min(answers)]
         errors |= failures
-        for name, answer in sorted(answers.items()):
-            inventory, problem = checked(answer, guest_inventory.SCHEMA)
-            if problem:
-                errors[name] = problem
-            else:
-                return inventory
     raise Stopped("; ".join(f"{name}: {error}" for name, error in errors.items()))

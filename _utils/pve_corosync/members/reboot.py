@@ -14,7 +14,6 @@ from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import list_armed_nodes
-from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, check_force, found
 from pve_corosync.history.leftovers import REBOOT_BEGINS, REBOOTED
@@ -25,12 +24,11 @@ from pve_corosync.members.ready import MasterMachine, RebootFacts, RebootReadine
 from pve_corosync.members.ready_guests import Stage
 from pve_corosync.members.reboot_changes import RebootChanges
 from pve_corosync.messages import format_message
-from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.report import ChecklistItem, Report
 from pve_corosync.results import Result
 from pve_corosync.rules.pillar_match import check_cluster
-from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.backend import MasterBackend, ask_nodes
 from pve_corosync.run.leftovers import BEGINS_S, BOOT_ID_CALL
 from pve_corosync.run.moved_disks import add_moved_disks
 from pve_corosync.run.outage_monitor import find_outage
@@ -154,27 +152,14 @@ def gather_readiness(
     observed = add_moved_disks(backend, complete_facts(request, backend, observed, Purpose.REBOOT))
     cluster = observed.toward(request.layout, skip=request.skip)
     reachable = [name for name in nodes if name in cluster.answered]
-    answers = backend.call_nodes(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}
-    returned, errors = phases.values(reachable, answers)
-    facts_by_node: dict[str, RebootFacts] = {}
-    for name, value in returned.items():
-        facts, errors[name] = checked(value, ready.FACTS_SCHEMA)
-        if facts:
-            facts_by_node[name] = RebootFacts.from_dict(facts)
+    answers, errors = ask_nodes(backend, reachable, "corosync.ready_facts", {}, ASK_S, ready.FACTS_SCHEMA)
+    facts = {name: RebootFacts.from_dict(answer) for name, answer in answers.items()}
     runs = backend.list_active_runs()
     disarms = _can_disarm(backend, cluster)
     master = MasterMachine(backend.boot, backend.machine_ids)
     return {
         name: ready.assess_readiness(
-            cluster,
-            name,
-            facts_by_node.get(name),
-            runs,
-            errors.get(name, ""),
-            maintenance,
-            disarms,
-            stage,
-            master,
+            cluster, name, facts.get(name), runs, errors.get(name, ""), maintenance, disarms, stage, master
         )
         for name in nodes
     }
@@ -185,7 +170,7 @@ def _can_disarm(backend: MasterBackend, cluster: Cluster) -> bool:
     nodes = list(cluster.members)
     if not list_armed_nodes(cluster, nodes):
         return False
-    facts = phases.values(nodes, backend.call_nodes(nodes, "ha_manager.facts", {}, ASK_S))[0]
+    facts = ask_nodes(backend, nodes, "ha_manager.facts", {}, ASK_S)[0]
     return all(name in facts and facts[name]["disarm_supported"] for name in nodes)
 
 

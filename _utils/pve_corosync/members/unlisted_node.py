@@ -29,8 +29,8 @@ def locate_node(run: Procedure, name: str, cluster: Cluster) -> tuple[Cluster, s
 
 def _read_node_pillars(run: Procedure, nodes: list[str]) -> list[dict]:
     """Return the pillars that the nodes have. An outdated pillar may still list the missing member."""
-    answers = run.ask(nodes, "corosync.fleet_facts", {"brief": True})[0]
-    return [row["pillar"] for value in answers.values() if (row := checked(value, LAST_PILLAR)[0])]
+    answers = run.ask(nodes, "corosync.fleet_facts", {"brief": True}, form=LAST_PILLAR)[0]
+    return [row["pillar"] for row in answers.values()]
 
 
 def _ask_likely_minions(run: Procedure, name: str, pillars: list[dict]) -> Node | None:

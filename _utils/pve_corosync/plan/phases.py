@@ -8,9 +8,10 @@ pve-firewall keeps the local network that it found at its start (PVE/Firewall.pm
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.response_schemas import checked
+from pve_corosync.cluster.response_schemas import checked, plain
 from pve_corosync.cluster.responses import extract_error, shorten_error
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -30,11 +31,12 @@ PHASES = {
 BACKUP_LINK = "backup link"
 
 
-def values(nodes: list[str], answers: dict) -> tuple[dict, dict]:
+def values(nodes: list[str], answers: dict, form: Any = plain) -> tuple[dict, dict]:
     """Return what nodes returned, as plain data, and the errors of those that returned none: ``({node:
     value}, {node: text})``.
 
     :param nodes: those that were asked. :param answers: ``{node: return event}``.
+    :param form: what a value must be, see ``response_schemas.shaped``; any other is an error.
     """
     good = {}
     bad = {}
@@ -50,6 +52,10 @@ def values(nodes: list[str], answers: dict) -> tuple[dict, dict]:
         if unfit or isinstance(value, str) or (has_failed and not is_result):
             reason = unfit or extract_error(answer) or value
             bad[node] = salt_errors.strip_prefix(shorten_error(reason))
+            continue
+        value, unfit = checked(value, form)
+        if unfit:
+            bad[node] = unfit
         else:
             good[node] = value
     return good, bad

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager
 from typing import Any, Protocol
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.response_schemas import plain
 from pve_corosync.findings import Finding
 from pve_corosync.history.leftovers import Leftovers
+from pve_corosync.plan import phases
 from pve_corosync.report import PastRun
 
 Observation = tuple[Cluster, list[Finding]]
@@ -22,6 +24,19 @@ class NodeCaller(Protocol):
     def jid(self) -> str: ...
 
     def call_nodes(self, names: Collection[str], function: str, kwarg: dict, wait: float, /) -> dict: ...
+
+
+def ask_nodes(
+    backend: NodeCaller, nodes: Iterable[str], function: str, kwarg: dict, wait: float, form: Any = plain
+) -> tuple[dict[str, Any], dict[str, str]]:
+    """Call a function on nodes at once; return ``({node: value}, {node: error})``.
+
+    Without nodes, no job is published.
+
+    :param form: What a value must be, see ``response_schemas.shaped``. Any other value is an error.
+    """
+    names = [*nodes]
+    return phases.values(names, backend.call_nodes(names, function, kwarg, wait) if names else {}, form)
 
 
 class RunBackend(Protocol):

@@ -12,9 +12,8 @@ from pve_corosync import commands
 from pve_corosync.cluster.sync_state import list_outdated
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
-from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
-from pve_corosync.run.backend import MasterBackend, Observation
+from pve_corosync.run.backend import MasterBackend, Observation, ask_nodes
 from pve_corosync.run.pillar_refresh import can_wait
 
 #: seconds to wait for a sync. One that takes longer goes on, and the next command finds it done.
@@ -40,7 +39,6 @@ def sync_nodes(backend: MasterBackend, nodes: Sequence[str]) -> bool:
         return False
     backend.warn(format_message("syncing-code", nodes=served))
     # Salt's own refresh would also replace the minion's pillar, even by one that is broken.
-    answers = backend.call_nodes(served, commands.SYNC, {"refresh": False}, SYNC_S)
-    if synced := [*phases.values(served, answers)[0]]:
+    if synced := [*ask_nodes(backend, served, commands.SYNC, {"refresh": False}, SYNC_S)[0]]:
         backend.call_nodes(synced, "saltutil.refresh_modules", {"async": False}, LOAD_S)
     return True

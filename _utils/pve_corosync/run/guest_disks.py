@@ -15,33 +15,16 @@ from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, get_sto
 from pve_corosync.cluster.guest_needs import list_needs
 from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message
-from pve_corosync.plan import phases
-from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.backend import MasterBackend, ask_nodes
 from pve_corosync.tools.ssh import classify_job_error
 from pve_corosync.tools.storage import Pool, Volume, drop_base, get_zpool
 
 
-class _Query:
-    """Calls a function on some nodes when it is created, and validates their answers against a schema.
-
-    ``values`` has the valid answers by node, and ``errors`` has a text for each other node.
-    """
-
-    def __init__(
-        self, backend: MasterBackend, nodes: Iterable[str], function: str, schema: Any, **kwargs: Any
-    ):
-        names = [*nodes]
-        answers = (
-            backend.call_nodes(names, function, kwargs, backend.settings["exit_timeout"]) if names else {}
-        )
-        values, self.errors = phases.values(names, answers)
-        self.values: dict[str, Any] = {}
-        for name, value in values.items():
-            checked, problem = response_schemas.checked(value, schema)
-            if problem:
-                self.errors[name] = problem
-            else:
-                self.values[name] = checked
+def _ask(
+    backend: MasterBackend, nodes: Iterable[str], function: str, schema: Any, **kwargs: Any
+) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return the answers that fit the schema, and an error for each other node."""
+    return ask_nodes(backend, nodes, function, kwargs, backend.settings["exit_timeout"], schema)
 
 
 def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory) -> GuestSurvey:
@@ -52,12 +35,12 @@ def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory
     pools = inventory["pools"]
     if not pools:
         return GuestSurvey(inventory, {})
-    volumes = _Query(backend, cluster.answered, "pve_guests.volumes", VOLUMES_SCHEMA, pools=pools)
+    volumes, errors = _ask(backend, cluster.answered, "pve_guests.volumes", VOLUMES_SCHEMA, pools=pools)
     unasked = [name for name in cluster.nodelist if name and name not in cluster.answered]
-    errors = volumes.errors | dict.fromkeys(unasked, format_message("disks/not-in-pillar"))
+    errors |= dict.fromkeys(unasked, format_message("disks/not-in-pillar"))
     errors |= dict.fromkeys(cluster.without_facts, format_message("answer/late"))
-    importable = _find_importable(backend, pools, volumes.values)
-    return GuestSurvey(inventory, volumes.values, errors, importable, time.time())
+    importable = _find_importable(backend, pools, volumes)
+    return GuestSurvey(inventory, volumes, errors, importable, time.time())
 
 
 def _find_importable(
@@ -73,8 +56,8 @@ def _find_importable(
         for name, pool in pools.items():
             if pool["type"] == "zfspool" and storages.get(name) is None:
                 lacking.setdefault(node, []).append(get_zpool(pool))
-    query = _Query(backend, lacking, "pve_guests.importable_pools", response_schemas.TEXTS)
-    return query.values | {name: lacking[name] for name in query.errors}
+    answers, errors = _ask(backend, lacking, "pve_guests.importable_pools", response_schemas.TEXTS)
+    return answers | {name: lacking[name] for name in errors}
 
 
 def add_needs(backend: MasterBackend, survey: GuestSurvey, nodes: Iterable[str]) -> GuestSurvey:
@@ -88,9 +71,7 @@ def add_needs(backend: MasterBackend, survey: GuestSurvey, nodes: Iterable[str])
     if not needs:
         return survey
     schema = {response_schemas.text: response_schemas.maybe(response_schemas.flag)}
-    return replace(
-        survey, provided=_Query(backend, nodes, "pve_guests.check_needs", schema, needs=needs).values
-    )
+    return replace(survey, provided=_ask(backend, nodes, "pve_guests.check_needs", schema, needs=needs)[0])
 
 
 def end_receives(backend: MasterBackend, node: str, vmids: list[str]) -> tuple[bool, str]:
@@ -99,10 +80,12 @@ def end_receives(backend: MasterBackend, node: str, vmids: list[str]) -> tuple[b
     :returns: ``(ended, error)``. ``ended`` says whether there was any such replication. ``error`` is "" on
         success.
     """
-    query = _Query(backend, [node], "pvesr.end_receives", {"ended!": [response_schemas.plain]}, guests=vmids)
-    if query.errors:
-        return False, query.errors[node]
-    return bool(query.values[node]["ended"]), ""
+    answers, errors = _ask(
+        backend, [node], "pvesr.end_receives", {"ended!": [response_schemas.plain]}, guests=vmids
+    )
+    if errors:
+        return False, errors[node]
+    return bool(answers[node]["ended"]), ""
 
 
 def add_diverged_copies(backend: MasterBackend, cluster: Cluster) -> Cluster:
@@ -128,12 +111,12 @@ def _find_diverged(
         if cause != "base":
             continue
         if not survey:
-            query = _Query(
+            answers, errors = _ask(
                 backend, [node.name], "pve_guests.describe", guest_inventory.SCHEMA, node=node.name
             )
-            if query.errors:
+            if errors:
                 return
-            survey = survey_guests(backend, cluster, query.values[node.name])
+            survey = survey_guests(backend, cluster, answers[node.name])
         if copies := survey.find_diverged([*map(drop_base, volumes)], node.name, job["target"]):
             yield name, copies
 
@@ -150,14 +133,14 @@ def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:
     function = "pve_guests.missing_disks"
     quorate = {name: node for name, node in cluster.answered.items() if node.quorate and node.writable}
     doubtful = [name for name, node in quorate.items() if node.disks_in_doubt]
-    query = _Query(backend, doubtful, function, response_schemas.MISSING_DISKS)
-    missing = {name: (query.values.get(name), query.errors.get(name, "")) for name in doubtful}
+    answers, errors = _ask(backend, doubtful, function, response_schemas.MISSING_DISKS)
+    missing = {name: (answers.get(name), errors.get(name, "")) for name in doubtful}
     for name, node in quorate.items():
         if name not in doubtful and (failing := sorted(_list_failing_guests(node) - {*node.missing_disks})):
-            query = _Query(backend, [name], function, response_schemas.MISSING_DISKS, guests=failing)
+            answers = _ask(backend, [name], function, response_schemas.MISSING_DISKS, guests=failing)[0]
             # Ignore an error of this query for missing disks. It was made only because a guest's replication
             # job or HA service fails, and that failure is still reported elsewhere.
-            if guests := query.values.get(name):
+            if guests := answers.get(name):
                 missing[name] = (node.missing_disks | guests, node.disks_error)
     for name, (guests, error) in missing.items():
         node = cluster.node(name).with_facts(missing_disks=guests, disks_error=error, disks_in_doubt=False)
@@ -180,8 +163,8 @@ def _find_losses(backend: MasterBackend, cluster: Cluster, node: Node) -> list[D
     ``missing_disks``.
     """
     reported, volumes = _convert_missing_disks(node)
-    query = _Query(backend, [node.name], "pve_guests.describe", guest_inventory.SCHEMA, node=node.name)
-    inventory = query.values.get(node.name, reported)
+    answers = _ask(backend, [node.name], "pve_guests.describe", guest_inventory.SCHEMA, node=node.name)[0]
+    inventory = answers.get(node.name, reported)
     survey = survey_guests(backend, cluster, inventory)
     if node.name in survey.errors:
         survey = replace(survey, volumes=survey.volumes | {node.name: volumes})

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.plan import phases
-from pve_corosync.run.backend import RunBackend
+from pve_corosync.cluster.response_schemas import INTERRUPTED_GUESTS
+from pve_corosync.run.backend import RunBackend, ask_nodes
 
 
 def add_interrupted_guests(backend: RunBackend, cluster: Cluster) -> Cluster:
@@ -15,10 +14,8 @@ def add_interrupted_guests(backend: RunBackend, cluster: Cluster) -> Cluster:
     remove one.
     """
     nodes = [name for name, node in cluster.answered.items() if node.writable]
-    if not nodes:
-        return cluster
-    answers = backend.call_nodes(nodes, "pve_guests.interrupted", {}, backend.settings["phase_timeout"])
-    for name, answer in phases.values(nodes, answers)[0].items():
-        guests = response_schemas.checked(answer, response_schemas.INTERRUPTED_GUESTS)[0]
+    wait = backend.settings["phase_timeout"]
+    answers = ask_nodes(backend, nodes, "pve_guests.interrupted", {}, wait, INTERRUPTED_GUESTS)[0]
+    for name, guests in answers.items():
         cluster = cluster.with_nodes(cluster.node(name).with_facts(guests=guests))
     return cluster

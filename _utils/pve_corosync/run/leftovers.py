@@ -11,8 +11,7 @@ from typing import Any, NamedTuple
 
 from pve_corosync.history.leftovers import LEFTOVER_S, Leftovers
 from pve_corosync.messages import format_message
-from pve_corosync.plan import phases
-from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.backend import MasterBackend, ask_nodes
 from pve_corosync.run.survey import WAIT_S
 
 #: a job is waited for if its function has one of these prefixes: this project's modules, and the installation
@@ -72,7 +71,7 @@ def _await_jobs(backend: MasterBackend, nodes: Sequence[str]) -> list[str]:
 
 
 def _list_jobs(backend: MasterBackend, nodes: Sequence[str]) -> set[SaltJob]:
-    running = _ask_nodes(backend, nodes, "saltutil.running", {})
+    running = _ask_repeatedly(backend, nodes, "saltutil.running", {})
     # Convert "fun" to a string, because Salt reports a list there for a job that calls several functions.
     jobs = {
         SaltJob(node, str(row.get("fun")), row.get("jid")) for node, rows in running.items() for row in rows
@@ -96,7 +95,7 @@ def _await_reboot(backend: MasterBackend, node: str, boot: str) -> list[str]:
     def is_over(answer: dict[str, Any]) -> bool:
         return answer["boot"] != boot or bool(answer.get("refused"))
 
-    answer = _ask_nodes(backend, [node], *BOOT_ID_CALL).get(node)
+    answer = _ask_repeatedly(backend, [node], *BOOT_ID_CALL).get(node)
     if not answer or is_over(answer):
         return []
     work = [format_message("leftover/reboot", node=node)]
@@ -104,16 +103,18 @@ def _await_reboot(backend: MasterBackend, node: str, boot: str) -> list[str]:
     start = backend.elapsed()
     while backend.elapsed() - start < (BEGINS_S if answer else LEFTOVER_S):
         backend.sleep(PAUSE_S)
-        answer = _ask_nodes(backend, [node], *BOOT_ID_CALL).get(node)
+        answer = _ask_repeatedly(backend, [node], *BOOT_ID_CALL).get(node)
         if answer and is_over(answer):
             return []
     return work
 
 
-def _ask_nodes(backend: MasterBackend, nodes: Sequence[str], function: str, kwarg: dict) -> dict[str, Any]:
+def _ask_repeatedly(
+    backend: MasterBackend, nodes: Sequence[str], function: str, kwarg: dict
+) -> dict[str, Any]:
     """Return ``{node: answer}``, without the nodes that have missed :data:`ATTEMPTS` calls in a row."""
     answers: dict[str, Any] = {}
     for _ in range(ATTEMPTS):
-        if missing := [node for node in nodes if node not in answers]:
-            answers |= phases.values(missing, backend.call_nodes(missing, function, kwarg, WAIT_S))[0]
+        missing = [node for node in nodes if node not in answers]
+        answers |= ask_nodes(backend, missing, function, kwarg, WAIT_S)[0]
     return answers

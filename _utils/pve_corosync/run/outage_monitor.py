@@ -20,11 +20,10 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
 from pve_corosync.findings import found
 from pve_corosync.history.journal import OUTAGE
-from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
 from pve_corosync.run import write_guards
-from pve_corosync.run.backend import MasterBackend, Observation
+from pve_corosync.run.backend import MasterBackend, Observation, ask_nodes
 from pve_corosync.run.leftovers import await_leftovers
 from pve_corosync.run.run import Outage
 from pve_corosync.run.survey import WAIT_S, Purpose, complete_facts
@@ -162,8 +161,7 @@ class OutageMonitor:
             return True
         nodes = [writers[next(self._turns) % len(writers)]]
         call = {"timeout": writes.HANGING_S}
-        answers = self.backend.call_nodes(nodes, "pmxcfs.wait_writable", call, writes.HANGING_S + WAIT_S)
-        _values, failures = phases.values(nodes, answers)
+        failures = ask_nodes(self.backend, nodes, "pmxcfs.wait_writable", call, writes.HANGING_S + WAIT_S)[1]
         return not failures
 
     def _examine(self) -> None:

@@ -7,12 +7,12 @@ when the master's pillar does not compile or is invalid.
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.response_schemas import LAST_PILLAR, checked
+from pve_corosync.cluster.response_schemas import LAST_PILLAR
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan.broken_pillar import check_copies, is_urgent
 from pve_corosync.plan.request import Request
-from pve_corosync.run.backend import MasterBackend, RunBackend
+from pve_corosync.run.backend import MasterBackend, RunBackend, ask_nodes
 from pve_corosync.run.run import Run
 from pve_corosync.run.survey import complete_facts
 
@@ -92,15 +92,15 @@ def find_conflict(run: Run) -> list[Finding]:
     observed = refresh_pillars(run)
     differing = _list_differing(run.report["findings"])
     nodes = [name for name in differing if observed and observed.answered[name].pillar]
-    answers, errors = run.ask(nodes, "corosync.fleet_facts", {"brief": True}) if nodes else ({}, {})
-    copies, unknown = {}, []
-    for name in nodes:
-        answer, error = checked(answers.get(name), LAST_PILLAR)
-        if answer:
-            copies[name] = answer["pillar"]
-        else:
-            words = {"node": name, "why": errors.get(name, error), "minion": run.request.minions[name]}
-            unknown.append(found("pillar-conflict", "unknown", words=words, nodes=[name], keys=[]))
+    wait = run.settings["phase_timeout"]
+    answers, errors = ask_nodes(
+        run.backend, nodes, "corosync.fleet_facts", {"brief": True}, wait, LAST_PILLAR
+    )
+    copies = {name: answer["pillar"] for name, answer in answers.items()}
+    unknown = []
+    for name, error in errors.items():
+        words = {"node": name, "why": error, "minion": run.request.minions[name]}
+        unknown.append(found("pillar-conflict", "unknown", words=words, nodes=[name], keys=[]))
     if conflict := check_copies(run.request, copies) + unknown:
         run.report["findings"] = [item for item in run.report["findings"] if item["code"] != CODE]
     return conflict

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
-from pve_corosync.plan import phases
 from pve_corosync.results import Result
 from pve_corosync.rules.pillar_match import check_cluster
-from pve_corosync.run.backend import RunBackend
+from pve_corosync.run.backend import RunBackend, ask_nodes
 from pve_corosync.run.phase import Phase, phase
 from pve_corosync.run.run import Displaced
 
@@ -32,14 +31,11 @@ def refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tupl
 def is_reload_owed(backend: RunBackend, findings: list[Finding]) -> bool:
     """Return whether apt or dpkg runs on a node whose reload has failed, by a run's findings."""
     nodes = [item["data"]["node"] for item in findings if item["data"].get("function") == REFRESH]
-    if not nodes:
-        return False
     try:
-        answers = backend.call_nodes(nodes, "corosync.ready_facts", {}, backend.settings["phase_timeout"])
+        answers = ask_nodes(backend, nodes, "corosync.ready_facts", {}, backend.settings["phase_timeout"])[0]
     except Displaced:  # another run has taken over, and does the reload too
         return False
-    rows = phases.values(nodes, answers)[0].values()
-    return any(row.get("packages") and not row.get("unfinished_packages") for row in rows)
+    return any(row.get("packages") and not row.get("unfinished_packages") for row in answers.values())
 
 
 @phase

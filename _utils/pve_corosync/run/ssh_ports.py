@@ -17,6 +17,5 @@ def ask_ssh_ports(run: Run, source: str, target: str, address: str) -> dict[str,
         if the node gives no valid answer.
     """
     call = {"target": target, "address": address}
-    returned = run.ask([source], "pvesr.find_ssh_ports", call, WAIT_S)[0]
-    ports, _error = response_schemas.checked(returned.get(source), FORM)
-    return ports or {"port": DEFAULT_PORT, "current": DEFAULT_PORT}
+    ports = run.ask([source], "pvesr.find_ssh_ports", call, WAIT_S, form=FORM)[0]
+    return ports.get(source, {"port": DEFAULT_PORT, "current": DEFAULT_PORT})

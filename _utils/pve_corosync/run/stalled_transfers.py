@@ -5,12 +5,11 @@ A *transfer* is a running replication, migration or backup, or the import that r
 
 from __future__ import annotations
 
-from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.response_schemas import ENDED_STALLS, STALL
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
-from pve_corosync.plan import phases
-from pve_corosync.run.backend import RunBackend
+from pve_corosync.run.backend import RunBackend, ask_nodes
 from pve_corosync.run.run import Run
 from pve_corosync.verification.stalls import name_import, report_ended, report_migrations, report_tasks
 
@@ -27,12 +26,10 @@ def add_stalls(backend: RunBackend, cluster: Cluster, wait_s: float = 0) -> Clus
     :param wait_s: The seconds to wait for the nodes. The default is the setting ``exit_timeout``.
     """
     nodes = [name for name, node in cluster.answered.items() if node.transfers]
-    if not nodes:
-        return cluster
-    answers = backend.call_nodes(nodes, "pvesr.stalled", {}, wait_s or backend.settings["exit_timeout"])
-    values = phases.values(nodes, answers)[0]
+    wait_s = wait_s or backend.settings["exit_timeout"]
+    values = ask_nodes(backend, nodes, "pvesr.stalled", {}, wait_s, [STALL])[0]
     for node in map(cluster.node, nodes):
-        stalls = response_schemas.checked(values.get(node.name), [response_schemas.STALL])[0]
+        stalls = values.get(node.name)
         cluster = cluster.with_nodes(node.with_facts(stalls=stalls, stalls_unknown=stalls is None))
     return cluster
 
@@ -55,16 +52,11 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
     begun = run.backend.elapsed()
     run.backend.report_progress(format_message("act", text=text, nodes=nodes))
     offline = [name for name in observed.nodelist if name and name not in observed.answered]
-    answers, errors = run.ask(
-        nodes, "pvesr.end_stalled", {"nodes": None if on_any_network else offline}, WAIT_S
-    )
+    call = {"nodes": None if on_any_network else offline}
+    answers, errors = run.ask(nodes, "pvesr.end_stalled", call, WAIT_S, form=ENDED_STALLS)
     jobs: set[str] = set()
     volumes: set[str] = set()
-    for node, answer in sorted(answers.items()):
-        outcome, error = response_schemas.checked(answer, response_schemas.ENDED_STALLS)
-        if error:
-            errors[node] = error
-            continue
+    for node, outcome in sorted(answers.items()):
         jobs.update(stall["job"] for stall in outcome["ended"] if stall["job"])
         volumes.update(name_import(stall) for stall in outcome["ended"] if not stall["job"])
         run.add_findings(*(report_ended(node, stall) for stall in outcome["ended"]))

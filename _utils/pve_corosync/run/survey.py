@@ -7,15 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from pve_corosync.cluster import response_schemas, writes
+from pve_corosync.cluster import writes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import quality, reach
+from pve_corosync.cluster.response_schemas import TIMED_WRITE
 from pve_corosync.findings import Finding
-from pve_corosync.plan import gaps, phases
+from pve_corosync.plan import gaps
 from pve_corosync.plan.gaps import Purpose
 from pve_corosync.plan.request import Request
 from pve_corosync.run import exchange
-from pve_corosync.run.backend import NodeCaller
+from pve_corosync.run.backend import NodeCaller, ask_nodes
 
 #: seconds to wait for the nodes' ping results; a node's pings time out much sooner. The wait for a test write
 #: is this plus ``writes.HANGING_S``.
@@ -115,14 +116,12 @@ def examine_writes(request: Request, backend: NodeCaller, observed: Cluster) -> 
 
 def _ask_for_writes(request: Request, backend: NodeCaller, observed: Cluster, nodes: list[str]) -> Cluster:
     """Have these nodes time a test write, and return the cluster with their results or errors."""
-    responses = backend.call_nodes(nodes, "corosync.time_write", {}, writes.HANGING_S + WAIT_S)
-    values, errors = phases.values(nodes, responses)
+    wait = writes.HANGING_S + WAIT_S
+    values, errors = ask_nodes(backend, nodes, "corosync.time_write", {}, wait, TIMED_WRITE)
     for node in map(observed.node, nodes):
-        answer, unfit = response_schemas.checked(values.get(node.name), response_schemas.TIMED_WRITE)
-        error = errors.get(node.name, unfit)
-        if answer:
+        if answer := values.get(node.name):
             observed = observed.with_nodes(node.with_timed_write(answer))
         # A masterless run asks only some of the nodes, so a missing answer is no error there.
         elif not request.console:
-            observed = observed.with_nodes(node.with_facts(write_error=error))
+            observed = observed.with_nodes(node.with_facts(write_error=errors.get(node.name, "")))
     return observed

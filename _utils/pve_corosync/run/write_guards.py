@@ -20,11 +20,10 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
 from pve_corosync.pillar.config import parse_pillar
-from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
 from pve_corosync.plan.rollback_target import RollbackTarget
-from pve_corosync.run.backend import RunBackend
+from pve_corosync.run.backend import RunBackend, ask_nodes
 from pve_corosync.run.layout_run import LayoutRun
 
 FUNCTION = "corosync.guard_writes"
@@ -76,10 +75,9 @@ def _list_sockets(plan: Plan, node: str, address: str) -> list[list]:
 
 def release_guards(backend: RunBackend, observed: Cluster) -> None:
     """Stop the write guard on each node that has reported one. A guard that has fired keeps running."""
-    if nodes := [name for name, node in observed.answered.items() if node.guard]:
-        answers = backend.call_nodes(nodes, FUNCTION, _encode(None), backend.settings["gather_timeout"])
-        if problems := phases.values(nodes, answers)[1]:
-            backend.warn(format_message("guards-kept", nodes=sorted(problems), error=min(problems.values())))
+    nodes = [name for name, node in observed.answered.items() if node.guard]
+    if problems := ask_nodes(backend, nodes, FUNCTION, _encode(None), backend.settings["gather_timeout"])[1]:
+        backend.warn(format_message("guards-kept", nodes=sorted(problems), error=min(problems.values())))
 
 
 def _encode(guard: dict[str, Any] | None) -> dict[str, str]:

@@ -25,8 +25,8 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.plan import phases
 from pve_corosync.report import Report
+from pve_corosync.run.backend import ask_nodes
 from pve_corosync.run.moved_disks import add_moved_disks
 from pve_corosync.run.stalled_transfers import WAIT_S
 from pve_corosync.verification.receives import HALF_WRITTEN, MOVE_FAILED, check_receives
@@ -109,11 +109,7 @@ def _end_imports(
 def _call_nodes(managed: ManagedCluster, nodes: list[Node], call: dict[str, Any]) -> dict[str, Any]:
     """Return the valid answers of ``pvesr.end_orphans`` by node."""
     names = [node.name for node in nodes]
-    answers = managed.call_nodes(names, "pvesr.end_orphans", call, WAIT_S) if names else {}
-    values = phases.values(names, answers)[0].items()
-    return {
-        name: row for name, value in values if (row := response_schemas.checked(value, _ANSWER_SCHEMA)[0])
-    }
+    return ask_nodes(managed, names, "pvesr.end_orphans", call, WAIT_S, _ANSWER_SCHEMA)[0]
 
 
 def _report_dangers(store: WatchStore, item: Finding, dangers: list[Finding]) -> bool:
