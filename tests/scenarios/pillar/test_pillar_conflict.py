@@ -1,7 +1,10 @@
 """A node's own pillar refuses a run, and its preview, only if highstate would undo that run."""
 
+from types import SimpleNamespace
+
 import pytest
-from pve_corosync.run.run import Run
+from pve_corosync.run import pillar_refresh
+from pve_corosync.run.backend import ask_nodes
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
@@ -100,14 +103,10 @@ def test_no_pillar_undoes_a_reboot(world):
     assert [report["retcode"] for report in reports] == [0, 0, 0]
 
 
-@pytest.mark.parametrize("outcome", [({}, {"pve2": "no answer"}), ({"pve2": {"pillar": {}}}, {})])
-def test_a_differing_pillar_that_cannot_be_read_refuses_the_run(world, monkeypatch, outcome):
-    ask = Run.ask
-
-    def ask_in_vain(run, nodes, function, *args, **kwargs):
-        return outcome if function == "corosync.fleet_facts" else ask(run, nodes, function, *args, **kwargs)
-
-    monkeypatch.setattr(Run, "ask", ask_in_vain)
+@pytest.mark.parametrize("events", [{}, {"pve2": {"return": {"pillar": {}}}}])
+def test_a_differing_pillar_that_cannot_be_read_refuses_the_run(world, monkeypatch, events):
+    nodes = SimpleNamespace(call_nodes=lambda *_call: events)
+    monkeypatch.setattr(pillar_refresh, "ask_nodes", lambda _backend, *call: ask_nodes(nodes, *call))
     override_pillar(world, "pve2", "token", 5000)
     report = world.type("salt-run corosync.failover")[0]
     conflicts = [item["data"] for item in report["findings"] if item["code"] == "pillar-conflict"]
