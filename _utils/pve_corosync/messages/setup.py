@@ -82,6 +82,8 @@ run-under-way/setup | a run is working on cluster {cluster}, and a restart of th
 # the nodes and their pillar
 setup-target | no minion that matches {target!r} answers
     -> check the pattern and the keys: salt-key -L
+setup-target/missing | the command needs a pattern that matches the minions of your cluster's nodes
+    -> list the minions with salt-key -L; then, for example: salt-call --local corosync_master.{name} 'pve*'
 setup-target/others | {target!r} also matches {minions:and}, which {minions:has|have} no Corosync
     -> name only the nodes, such as '{target} and not {minions[0]}'
 setup-target/unlisted | {minions:and} {minions:is|are} not in the newest corosync.conf of {cluster}, and no node with quorum confirms that file
@@ -126,8 +128,12 @@ setup-in-use | your top file assigns {states:and}, so every highstate would fail
     -> delete {states:this line|these lines} there, but leave the pillar as it is; then repeat the command
 setup-in-use/absent | {nodes:and} of cluster {cluster} did not answer, and would keep watch and firewall rules
     -> repeat the command when all nodes answer, with a pattern that matches them all
-setup-in-use/layout | cluster {cluster} lacks quorum, is failed over, or has an edit of its pillar that is not applied
+setup-in-use/quorum | {nodes:and} of cluster {cluster} {nodes:has|have} no quorum
     -> first do what status says: {salt-run:corosync.status}
+setup-in-use/failover | cluster {cluster} is failed over to layout {layout}
+    -> first fail back; status says when you can: {salt-run:corosync.status}
+setup-in-use/edit | cluster {cluster} differs from its pillar, and removing the strict ping settings would apply that edit too
+    -> first apply the edit, or undo it; status shows it: {salt-run:corosync.status}
 setup-in-use/down | link {link} of cluster {cluster} is down or lossy; without the strict ping settings of leave_lossy_links, writes could stall
     -> first do what status says: {salt-run:corosync.status}
 setup-in-use/timers | {minion} has the strict ping settings of leave_lossy_links, and removing them needs its pillar

@@ -36,6 +36,8 @@ def run_command(name: str, folder: str, arguments: dict[str, Any]) -> Report:
     result: Result
     is_preview = False
     try:
+        if arguments.get("tgt") is None:
+            raise RunError(found("setup-target", "missing", words={"name": name}))
         with _working_in(folder):
             change = prepare(**PublicFunction(prepare).parse_arguments((), arguments).arguments)
             is_preview = change.test

@@ -243,6 +243,11 @@ class Setup(MasterChange):
         elif not verdict["ok"] and verdict["kind"] != "pillar-changed":
             self.verdicts[cluster] = verdict
 
+    def _has_had_highstate(self) -> bool:
+        """Return whether all nodes have a file of our states. Firewall rules may be from a failover."""
+        answers = self.cli.call(self.minions, "file.file_exists", "/etc/salt/minion.d/reconnect.conf")
+        return all(answer is True for answer in answers.values())
+
     def _list_next_steps(self, plan: SetupPlan, nodes: list[NodeSurvey], has_edit: bool) -> list[str]:
         if self.test or has_edit:
             command = f"salt-call --local corosync_master.setup {shlex.quote(self.target)}"
@@ -252,9 +257,7 @@ class Setup(MasterChange):
         # matches.
         clusters = [cluster.name for cluster in group_clusters(nodes)]
         may_add_protection = bool(plan.pillars) if self.protect is None else self.protect
-        if not may_add_protection and all(
-            row["facts"].get("manages_firewall") for row in self.answers.values()
-        ):
+        if not may_add_protection and self._has_had_highstate():
             return [format_message("setup/check", cluster=name) for name in clusters]
         call = f"state.apply {','.join(STATES)}" if plan.has_other_states else "state.apply"
         command = self.format_salt(f"{call} {BRIEF_OUTPUT}")

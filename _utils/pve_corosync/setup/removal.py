@@ -91,8 +91,10 @@ class Removal(MasterChange):
             names.add(name)
             if absent := sorted(cluster.layout.nodes.keys() - cluster.answered.keys() - {*config.skip}):
                 raise RunError(found("setup-in-use", "absent", cluster=name, nodes=absent))
-            if find_pin(config, cluster) or not all(node.quorate for node in cluster.answered.values()):
-                raise RunError(found("setup-in-use", "layout", cluster=name))
+            if inquorate := sorted(cluster.answered.keys() - {*cluster.with_quorum}):
+                raise RunError(found("setup-in-use", "quorum", cluster=name, nodes=inquorate))
+            if pin := find_pin(config, cluster):
+                raise RunError(found("setup-in-use", "failover", cluster=name, layout=pin.layout))
             # Refuse while a link with strict ping settings is down, because that link may be lossy. Without
             # those settings, Corosync would return to the link, and writes would stall.
             if links := _list_down_timed_links(cluster):
@@ -199,7 +201,7 @@ def _require_no_edit(cluster: Cluster, survey: list[NodeSurvey]) -> None:
         pillars = (node.pillar, node.pillar | {lossy_links.KEY: True})
         goals = (cluster.toward(config.get_layout(), config.skip) for config in map(load_config, pillars))
         if all(plan.steps or errors(plan.findings) for plan in map(planner.plan, goals)):
-            raise RunError(found("setup-in-use", "layout", cluster=cluster.layout.cluster_name))
+            raise RunError(found("setup-in-use", "edit", cluster=cluster.layout.cluster_name))
 
 
 def _list_down_timed_links(cluster: Cluster) -> list[int]:

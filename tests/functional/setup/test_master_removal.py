@@ -124,6 +124,12 @@ def test_the_removal_goes_on_once_the_public_link_is_gone(master):
     assert list_staying_links(master.type("remove")) == []
 
 
+def test_the_removal_names_the_nodes_without_quorum(master):
+    master.type()
+    master.facts = observe_cluster("prod", [1, 2], dead=["vrack"])
+    assert master.refuse("remove")["data"] == {"cluster": "prod", "nodes": ["pve1", "pve2"]}
+
+
 def test_the_removal_only_warns_if_another_firewall_closes_the_ports_on_every_node(master):
     install_rules(master, TWO_LINKS)
     master.other_firewalls = {*master.minions}

@@ -306,6 +306,22 @@ def test_a_new_pillar_is_protected_unless_the_command_says_no(master, arguments,
     assert protection == (({"failover": "auto"}, True) if links == 2 else (None, None))
 
 
+def test_setup_names_the_highstate_until_every_node_has_had_one(master):
+    master.type()
+    for facts in master.facts.values():
+        facts["manages_firewall"] = True  # as a failover leaves them
+    for minion in master.minions:
+        assert "state.apply" in master.type()["next"][0]
+        master.applied.add(minion)
+    (step,) = master.type()["next"]
+    assert "corosync.status" in step
+
+
+@pytest.mark.parametrize("name", ["setup", "remove"])
+def test_a_command_without_a_pattern_shows_an_example(master, name):
+    assert f"corosync_master.{name} 'pve*'" in master.refuse(name, tgt=None)["remedy"]
+
+
 def test_the_command_after_a_preview_keeps_the_refusal_of_the_protection(master):
     assert "protect=False" in " ".join(master.type(protect=False, test=True)["next"])
     assert "protect" not in " ".join(master.type(test=True)["next"])

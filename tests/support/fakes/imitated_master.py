@@ -28,6 +28,7 @@ from tests.support.package_layout import REPO
 from tests.support.simulator import simulation
 
 REACTORS = yaml.safe_load((REPO / "docs/pve-corosync.conf").read_text())["reactor"]
+MINION_STATE = "states/corosync/minion.sls"
 SERVED = "opt/pve-corosync/current/states"
 MODULES = "var/cache/salt/master/extmods"
 DROP_IN = f"etc/{salt_config.DROP_IN}"
@@ -97,6 +98,7 @@ class ImitatedMaster:
         self.folder = str(root / "etc")
         self.facts = observe_cluster("prod", [1, 2])
         self.offline = set()
+        self.applied = set()  # the minions that have had a highstate
         self.other_firewalls = set()  # the minions whose Corosync ports are closed without our rules
         self.unaccepted = set()
         self.other_machines = []
@@ -216,6 +218,8 @@ class ImitatedMaster:
             self.refreshed[minion] = self.read_pillar(minion).get("corosync")
         if function == "saltutil.sync_all":
             self._sync(minion)
+        if function == "file.file_exists":
+            return minion in self.applied and f"\n{arguments[0]}:" in (REPO / MINION_STATE).read_text()
         if function == "pve_firewall.state":
             return {"has_other_firewall": minion in self.other_firewalls}
         if function == "corosync.fleet_facts":
