@@ -106,7 +106,7 @@ def _format_watch_history(watch: WatchStatus) -> Block:
     if last := watch.get("last"):
         when = time.strftime("%Y-%m-%d %H:%M", time.localtime(last["time"]))
         result = format_flag(last["ok"], "done", "FAILED")
-        lines += wrap_text(f"last move: {last['do']} to {last['layout']}, {result} {when}", "    ")
+        lines += wrap_text(f"the watch's own last move: to layout {last['layout']}, {result} {when}", "    ")
     if watch.get("policy") is not None and not watch.get("said") and watch.get("state") != "silent":
         text = "no check yet. If that stays, repeat setup (for the reactor) and highstate (for the beacon)"
         lines += wrap_text(text, "    ")

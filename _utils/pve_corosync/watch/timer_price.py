@@ -14,10 +14,10 @@ from pve_corosync.pillar import lossy_links
 
 
 def check_unattended_timers(cluster: Cluster, is_watched: bool) -> Iterator[Finding]:
-    """Yield a finding if a link has strict ping settings, and the watch could not remove them when needed.
+    """Yield a finding if a link has strict ping settings, and no watch is armed to remove them.
 
-    They must be removed when the link loses its fallback links. The watch cannot do that if it is not armed,
-    or if the master reaches the nodes over the network of a fallback link.
+    They must be removed when the link loses its fallback links. The advice is to arm the watch, unless the
+    master reaches the nodes over the network of a fallback link, and would be cut off then.
 
     :param cluster: The cluster, seen from its active layout.
     :param is_watched: Whether the pillar arms the watch.
@@ -26,14 +26,12 @@ def check_unattended_timers(cluster: Cluster, is_watched: bool) -> Iterator[Find
     slow = [
         n for n in lossy_links.list_yielding(layout) if lossy_links.PONG_COUNT not in layout.links[n].options
     ]
-    if not slow:
+    if not slow or is_watched:
         return
     number = max(slow, key=lambda n: len(lossy_links.list_fallbacks(layout, n)))
     fallbacks = [layout.links[n].network for n in lossy_links.list_fallbacks(layout, number)]
     usage = reach.view_networks(cluster).usage
     cuts_master = any(usage[name].master for name in fallbacks)
-    if is_watched and not cuts_master:
-        return
     yield found(
         "timers-unattended",
         "master" if cuts_master else "",

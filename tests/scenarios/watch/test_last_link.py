@@ -349,7 +349,8 @@ def test_with_a_node_off_the_warning_names_a_command_that_works(site):
     [
         ({}, "ring0", ["watch"]),
         ({"failover": "auto"}, "ring0", []),
-        ({"failover": "auto"}, "lan", ["master"]),
+        ({}, "lan", ["master"]),
+        ({"failover": "auto"}, "lan", []),
     ],
     ids=str,
 )

@@ -264,7 +264,9 @@ def test_the_watch_shows_what_it_did_last_and_whether_it_has_looked_at_all():
     said = {"code": "watch-healthy", "text": "all is well", "remedy": "", "time": 7.0}
     state = State(said=said, last={"do": "failover", "layout": "degraded", "ok": True, "time": 5.0})
     screen = render.format_report(report | {"watch": summary.build_watch_status(policy, state, 9.0)})
-    assert any(line.startswith("last move: failover to degraded, done ") for line in screen), screen
+    assert any(line.startswith("the watch's own last move: to layout degraded, done ") for line in screen), (
+        screen
+    )
     last_check = format_message("watch/last", ago="2 s", why="all is well", remedy="")
     assert f"last check: {last_check}" in screen
     assert "no check yet" not in " ".join(screen)
