@@ -38,6 +38,8 @@ ssh-refused/host-key |
     -> on {node}: pvecm updatecerts; if you did not change its key, find out who did
 ssh-refused/port |
     -> on {source}, ssh uses port {port} for {address}, but {current} for the address that {node} has now. On each node, add {address} to the Host line with 'Port {current}' in ssh's configuration
+forwarding-refused | sshd on {nodes:and} forbids forwarding on {network}. While the node names are there, live migration to {nodes:it|them} fails
+    -> on {nodes:and}, allow it for root from {addresses:and} in sshd_config (AllowTcpForwarding, AllowStreamLocalForwarding, DisableForwarding, PermitOpen, Match); then: systemctl reload ssh
 web-unreachable | port 8006 of {nodes:and} is closed on {network} ({errors:;}). While the node names are there, the web interface of other nodes cannot reach {nodes:it|them}
     -> on {nodes:and}, edit /etc/default/pveproxy: remove LISTEN_IP, and add {addresses:and} to any ALLOW_FROM; then: systemctl restart pveproxy. If it has neither, allow TCP 8006 from these addresses in your firewall (ufw, nftables or the provider's)
 primary-dead/probe | {network} is down between {between}, so SSH cannot be tested for layout {layout}
