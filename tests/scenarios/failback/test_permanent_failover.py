@@ -88,14 +88,14 @@ def check_settled(world):
         ("bare", "failback"),
         pytest.param("protect", "apply", marks=NIGHTLY),
         pytest.param("generated", "failback", marks=NIGHTLY),
-        pytest.param("bare", "apply", marks=NIGHTLY),
+        pytest.param("bare", "apply nominal", marks=NIGHTLY),
     ],
 )
 def test_a_layout_without_the_failed_network_does_not_wait_for_it(fail_over, pillar, command):
     world = fail_over(pillar)
     edit_layout(world)
 
-    assert world.run(f"corosync.{command}")["retcode"] == 0
+    assert world.run(*f"corosync.{command}".split())["retcode"] == 0
 
     (item,) = select(check_settled(world), "network-unused")
     assert (item["severity"], item["data"]) == ("warning", {"network": "private"})

@@ -24,6 +24,8 @@ pytestmark = pytest.mark.slow
 
 #: seconds from the fault until writes pass again, or the run has ended.
 LIMIT_S = 25
+#: after the block of a link, Corosync needs so long for a new membership, whatever the run does.
+MEMBERSHIP_S = 8
 NAMES, PUBLISH, RENEWAL = "pve_node.names", "pve_node.publish_address", "pve_certs.update"
 LONG_JOBS = [PUBLISH, RENEWAL, "pvesr.run_all", "corosync.exit_facts"]
 
@@ -48,7 +50,8 @@ def test_a_fault_after_any_call_of_a_failover_is_ended_or_named_at_once(kind):
             report = run(world, FAILOVER)
             if not fault.has_struck:
                 break
-            assert fault.stalled_s <= LIMIT_S, (number, world.called[fault.calls_before :])
+            limit_s = LIMIT_S + (MEMBERSHIP_S if world.nodes.blocks else 0)
+            assert fault.stalled_s <= limit_s, (number, world.called[fault.calls_before :])
             if report["retcode"] or not is_stable(world):  # the fault came with the run's last look, or after
                 assert number == 0 or "corosync.exit_facts" in world.called[: fault.calls_before + 1], number
                 assert world.follow(world.ask_status()["command"])["retcode"] == 0
