@@ -58,7 +58,7 @@ def test_the_key_of_a_configuration_stays_on_its_nodes(site):
             (False, ("corosync.status",)),
             (False, ("corosync.plan", "degraded", "diff=True")),
             (True, ("corosync.apply", "degraded", "--log-level=debug")),
-            (False, ("corosync.apply", "--log-level=debug")),
+            (False, ("corosync.apply", "nominal", "--log-level=debug")),
             (False, ("corosync.journal", "last=1")),
             (False, ("corosync.verify",)),
         ):

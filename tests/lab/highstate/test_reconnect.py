@@ -50,7 +50,7 @@ def test_the_minions_answer_soon_after_the_cable_of_the_master_is_back(configure
     print(f"the minions answer {time.monotonic() - repaired:.0f} s after the repair")
 
 
-def test_highstate_clears_the_jobs_that_an_earlier_release_cached_unless_the_administrator_wants_them(lab):
+def test_highstate_ends_the_caching_of_jobs_unless_the_administrator_wants_it(lab):
     for node in lab.nodes:
         lab.write(node, MINION_SETTINGS, read_minion_settings() + "cache_jobs: True\n")
         lab.exec(node, ["lab-reset", "minion"], check=True)
@@ -58,7 +58,8 @@ def test_highstate_clears_the_jobs_that_an_earlier_release_cached_unless_the_adm
     lab.write("pve2", OWN_SETTINGS, "cache_jobs: True\n")
     try:
         apply_and_await_restart(lab)
-        wait_for(lambda: not has_cache(lab, "pve1"), 30, what="the cache of pve1 to be deleted")
+        for node in lab.nodes:  # the step by hand of an upgrade from 0.10.0
+            lab.exec(node, ["rm", "-rf", CACHE], check=True)
         again = lab.call("-t", "60", "pve*", "state.apply", "corosync.minion", check=True)
         assert not any(state["changes"] for states in again.values() for state in states.values())
         assert not has_cache(lab, "pve1") and has_cache(lab, "pve2")
