@@ -14,6 +14,7 @@ from pve_corosync.cluster.networks.reach import NetworkState
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
 from pve_corosync.rules.networks import describe_instability
+from pve_corosync.rules.totem import list_exposed
 from pve_corosync.verification.services import check_services
 from pve_corosync.verification.storages import check_storages
 
@@ -99,7 +100,21 @@ def _check_services(diagnosis: Diagnosis) -> Objections:
             yield item["text"], True
 
 
-CONDITIONS = (_check_nodes, _check_layout, _check_networks, _check_storages, _check_guests, _check_services)
+def _check_crypto(diagnosis: Diagnosis) -> Objections:
+    """Yield an objection if a public link runs unencrypted. No run drops it, which could cost quorum."""
+    if exposed := list_exposed(diagnosis.topology.cluster):
+        yield format_message("health/crypto", addresses=exposed), True
+
+
+CONDITIONS = (
+    _check_nodes,
+    _check_layout,
+    _check_networks,
+    _check_storages,
+    _check_guests,
+    _check_services,
+    _check_crypto,
+)
 
 
 def list_objections(diagnosis: Diagnosis) -> list[tuple[str, bool]]:

@@ -9,7 +9,7 @@ from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.network_failure import describe_pin, find_faulty_networks
 from pve_corosync.messages import format_message
 from pve_corosync.report import Verdict
-from pve_corosync.watch.mail_topics import PAUSES, REPAIRED, UNSTABLE
+from pve_corosync.watch.mail_topics import PAUSES, REPAIRED, UNENCRYPTED, UNSTABLE
 from pve_corosync.watch.readiness import NO_NETWORK, report_blocker
 from pve_corosync.watch.state import State
 
@@ -21,8 +21,7 @@ def format_subject(state: State, verdict: Verdict, diagnosis: Diagnosis) -> str:
     outcome = state.mail.move.partition(" ")[0]
     causes = faulty.intersection(diagnosis.networks.left) if outcome == "failover" else set()
     news = [*_describe_writes(verdict, diagnosis), *_describe_networks(diagnosis, faulty - causes)]
-    if PAUSES in topics:
-        news.append(format_message("mail-subject/pauses"))
+    news += [format_message(f"mail-subject/{topic}") for topic in (PAUSES, UNENCRYPTED) if topic in topics]
     if not news and state.blocked and state.blocked.blocker.kind != NO_NETWORK:
         news.append(report_blocker(state.blocked.blocker)["text"])
     if REPAIRED in topics:

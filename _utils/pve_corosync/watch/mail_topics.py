@@ -1,8 +1,8 @@
 """Decides which conditions of a cluster are worth a mail, and when. Pure.
 
-Such a condition is a *topic*: a fault of a network or of writes that status reports, or the confirmed repair
-of a network. Each mail covers all topics that exist at that time. A topic that a mail has covered causes no
-further mail while it lasts.
+Such a condition is a *topic*: a fault of a network, of writes or of encryption that status reports, or the
+confirmed repair of a network. Each mail covers all topics that exist at that time. A topic that a mail has
+covered causes no further mail while it lasts.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from pve_corosync.diagnosis.failover_notes import find_failback_wait
 from pve_corosync.diagnosis.network_failure import find_faulty_networks
 from pve_corosync.diagnosis.node_faults import find_pauses
 from pve_corosync.pillar.config import ClusterConfig
+from pve_corosync.rules.totem import list_exposed
 from pve_corosync.watch.decisions import Decision
 from pve_corosync.watch.readiness import has_outage
 from pve_corosync.watch.state import DAY_S, HOUR_S, MailState, State
@@ -30,6 +31,8 @@ NEEDS_FORCE = "needs-force"
 #: topics whose cause is in a node. READ_ONLY: writes fail. HANGS: writes hang. PAUSES: Corosync keeps
 #: pausing.
 READ_ONLY, HANGS, PAUSES = "read-only", "hangs", "pauses"
+#: the topic of a link that runs on a public network without encryption.
+UNENCRYPTED = "unencrypted"
 #: prefixes of the topics on a network, as in ``down:vrack``. DOWN: the network has a fault that load does not
 #: explain. UNSTABLE: the network is unstable, for whatever reason.
 DOWN, UNSTABLE = "down:", "unstable:"
@@ -47,6 +50,8 @@ def note_topics(
     kept = state.mail
     pin = seen.pin
     topics = _list_network_topics(seen.diagnosis, kept) | _list_write_topics(seen.diagnosis)
+    if list_exposed(seen.diagnosis.topology.cluster):
+        topics.add(UNENCRYPTED)
     if decision.needs_force or (OUTAGE in topics and NEEDS_FORCE in kept.since):
         topics.add(NEEDS_FORCE)
     told = set(kept.told)

@@ -140,9 +140,25 @@ def test_a_private_spare_network_needs_no_force(open_cluster):
     assert has_quorum(world)
 
 
-def test_a_public_link_that_runs_already_hinders_no_failover(open_cluster):
-    world = open_cluster()
+def add_public_link(world):
     world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
     assert type_line(world, f"salt-run corosync.apply {FORCE}")["retcode"] == 0
+    return world
+
+
+@pytest.mark.parametrize(("totem", "retcode"), [("secauth: off", 1), ("secauth: on", 0)])
+def test_a_public_link_that_runs_unencrypted_fails_status_and_is_mailed_once(open_cluster, totem, retcode):
+    world = add_public_link(open_cluster(totem=totem))
+    world.pillar["watch"] = {"failover": "auto"}
+    world.highstate("pve1"), world.highstate("pve2")
+    let_watch(world, 5, 1900)
+    assert ["secauth: on" in mail.get_content() for _node, mail in world.nodes.mails] == [True] * retcode
+    status = type_line(world, "salt-run corosync.status")
+    assert (status["retcode"], "secauth: on" in status["verdict"]["text"]) == (retcode, bool(retcode))
+    assert list_linked(world) == {"private", "public"}
+
+
+def test_a_public_link_that_runs_already_hinders_no_failover(open_cluster):
+    world = add_public_link(open_cluster())
     set_down(world, "private")
     assert type_line(world, FAILOVER)["retcode"] == 0
