@@ -14,14 +14,13 @@ from dataclasses import replace
 from typing import Any
 
 from pve_corosync.cluster.stalls import list_migrations
-from pve_corosync.node import etc_pve_client, files, processes, storages, subprocesses
+from pve_corosync.node import etc_pve_client, files, processes, replica_guard, storages, subprocesses
 from pve_corosync.node.processes import Process
 from pve_corosync.node.qemu import query
 from pve_corosync.node.transfer_peers import TransferPeer, read_etc_pve
 from pve_corosync.node.wait import poll_until
-from pve_corosync.tools import guests, pve, zfs
+from pve_corosync.tools import guests, zfs
 from pve_corosync.tools.connections import Connection
-from pve_corosync.tools.corosync import OutputError
 from pve_corosync.tools.qemu import DRIVE_PREFIX, locate_drives
 from pve_corosync.tools.transfers import MIGRATION_PORTS
 
@@ -32,8 +31,6 @@ CLOCK_SKEW_S = 60
 #: seconds for QEMU to exit, which includes freeing the VM's memory.
 END_TIMEOUT = 30.0
 ZVOLS = "/dev/zvol/"
-#: has a file for each QEMU with half-written disks, with the replication jobs that were disabled for it.
-PAUSED_JOBS = f"{files.RUN_DIR}/paused-jobs"
 
 
 def choose_connection(qemu: Process, login: dict[str, Any], table: list[Connection]) -> Connection:
@@ -99,74 +96,52 @@ def find_half_written(qemu: Process, guest: str) -> dict[str, str]:
     :returns: ``{volume: the ZFS snapshot to roll it back to, or "" if none is known}``.
     :raises files.Failed: QEMU does not answer, or ``/etc/pve`` cannot be read.
     """
-    if not (drives := _find_written_drives(qemu, guest)):
+    snapshots = _find_snapshots(qemu, guest)
+    if not (drives := {drive: name for drive, name in snapshots.items() if not name or _is_written(name)}):
         return {}
     disks = guests.map_disks(read_etc_pve(f"nodes/{files.host()}/qemu-server/{guest}.conf") or "")
     return {disks.get(drive, drive): snapshot for drive, snapshot in drives.items()}
 
 
-def _find_written_drives(qemu: Process, guest: str) -> dict[str, str]:
-    """Return ``{drive: snapshot or ""}`` of the exported disks, except replicas that are unchanged.
+def _find_snapshots(qemu: Process, guest: str) -> dict[str, str]:
+    """Return ``{drive: its snapshot from before the migration, or ""}`` of the exported disks.
 
-    QEMU is asked for their locations, because a disk that is not replicated may get another name here.
+    QEMU is asked for their locations, because a disk that is not replicated may get another name here. The
+    newest snapshot will not do, because this node replicates the VM once HA has recovered it here.
     """
     drives = [row["id"].removeprefix(DRIVE_PREFIX) for row in query(guest, "query-block-exports")]
     paths = locate_drives(query(guest, "query-block")) if drives else {}
-    snapshots = {drive: _find_rollback(paths.get(drive, ""), qemu) for drive in drives}
-    return {drive: snapshot for drive, snapshot in snapshots.items() if snapshot is not None}
-
-
-def _find_rollback(path: str, qemu: Process) -> str | None:
-    """Return a replica's snapshot from before the migration; "" if none is known; None if it is unchanged.
-
-    The newest snapshot will not do, because this node replicates the VM once HA has recovered it here.
-    """
-    if not path.startswith(ZVOLS):
-        return ""
-    dataset = path.removeprefix(ZVOLS)
+    snapshots = dict.fromkeys(drives, "")
     before = time.time() - qemu.age + CLOCK_SKEW_S
     try:
-        if not (snapshot := zfs.find_rollback_snapshot(storages.read_snapshots(), dataset, before)):
-            return ""
-        command = ["zfs", "get", "-Hp", "-o", "value", f"written@{snapshot.partition('@')[2]}", dataset]
-        return None if subprocesses.output(command).strip() == "0" else snapshot
+        for drive in drives:
+            if (path := paths.get(drive, "")).startswith(ZVOLS):
+                dataset = path.removeprefix(ZVOLS)
+                snapshots[drive] = zfs.find_rollback_snapshot(storages.read_snapshots(), dataset, before)
     except files.Failed as exc:
-        log.warning("the state of %s is not known: %s", dataset, exc)
-        return ""
+        log.warning("the snapshots of VM %s are not known: %s", guest, exc)
+    return snapshots
 
 
-def pause_replication(qemu: Process, guest: str) -> None:
-    """Disable the replication jobs of a VM with half-written disks, until :func:`end_vm` ends its QEMU.
+def _is_written(snapshot: str) -> bool:
+    """Return whether a dataset may have changed since a snapshot."""
+    dataset, _, name = snapshot.partition("@")
+    command = ["zfs", "get", "-Hp", "-o", "value", f"written@{name}", dataset]
+    return subprocesses.run(command, storages.TIMEOUT).out.strip() != "0"
 
-    The old node has the intact disks, and usually boots again by itself. A job would overwrite them there,
-    and then delete the snapshot for the rollback here (``replicate`` in PVE/Replication.pm).
+
+def roll_back(qemu: Process, guest: str, snapshot: str, *options: str) -> None:
+    """Discard a migration's writes to a replica.
+
+    ZFS also rolls back a volume that is in use. Only the waiting QEMU proves that no guest runs on it.
+
+    :raises files.Failed: QEMU no longer reports that it waits, or ZFS refuses.
     """
-    note = _locate_note(qemu, guest)
-    for job, row in _list_jobs(guest).items():
-        if row["enabled"] and qemu.is_running():
-            files.write_json(note, [*(files.read_json(note) or ()), job])
-            log.warning("disabling the replication job %s, whose VM has a half-written disk", job)
-            subprocesses.output(["pvesr", "disable", job])
-
-
-def _resume_replication(qemu: Process, guest: str) -> None:
-    if paused := files.read_json(note := _locate_note(qemu, guest)):
-        for job in _list_jobs(guest):
-            if job in paused:
-                subprocesses.output(["pvesr", "enable", job])
-        files.remove(note)
-
-
-def _locate_note(qemu: Process, guest: str) -> str:
-    return files.path(f"{PAUSED_JOBS}/{guest}-{qemu.pid}")
-
-
-def _list_jobs(guest: str) -> dict[str, dict]:
-    try:
-        jobs = pve.pvesr_list(subprocesses.output(["pvesr", "list"]))
-    except OutputError as exc:
-        raise files.Failed(str(exc)) from None
-    return {job: row for job, row in jobs.items() if job.startswith(f"{guest}-")}
+    # With ``cache=writeback``, the kernel may still hold writes, which would land after the rollback.
+    subprocesses.run(["blockdev", "--flushbufs", ZVOLS + snapshot.partition("@")[0]], END_TIMEOUT)
+    if not (_is_waiting(guest) and qemu.is_running()):
+        raise files.Failed(f"VM {guest} was not rolled back: its QEMU no longer reports the state inmigrate")
+    subprocesses.output(["zfs", "rollback", *options, snapshot], END_TIMEOUT)
 
 
 def _restore_replicas(qemu: Process, guest: str) -> None:
@@ -174,9 +149,11 @@ def _restore_replicas(qemu: Process, guest: str) -> None:
 
     The next replication would discard them too. Without ``-r``, ZFS refuses if that has already arrived.
     """
-    for snapshot in filter(None, _find_written_drives(qemu, guest).values()):
-        if (result := subprocesses.run(["zfs", "rollback", snapshot], END_TIMEOUT)).rc != 0:
-            log.warning("the replica was not rolled back to %s: %s", snapshot, result.complaint)
+    for snapshot in filter(None, _find_snapshots(qemu, guest).values()):
+        try:
+            roll_back(qemu, guest, snapshot)
+        except files.Failed as exc:
+            log.warning("the replica was not rolled back to %s: %s", snapshot, exc)
 
 
 def end_vm(qemu: Process, guest: str, owner: str) -> None:
@@ -195,7 +172,7 @@ def end_vm(qemu: Process, guest: str, owner: str) -> None:
     if not is_waiting:
         raise files.Failed(f"the QEMU of VM {guest} was not ended: it no longer reports the state inmigrate")
     log.info("ending the QEMU of VM %s (pid %s), whose migration has ended", guest, qemu.pid)
-    _resume_replication(qemu, guest)
+    replica_guard.resume_jobs(qemu, guest)
     if owner == files.host():
         qemu.send_signal(signal.SIGTERM)
     else:

@@ -28,7 +28,15 @@ from pve_corosync.cluster.stalls import (
     is_orphaned_import,
     is_unanswered,
 )
-from pve_corosync.node import files, incoming_vms, replication_state, subprocesses, tasks, transfers
+from pve_corosync.node import (
+    files,
+    incoming_vms,
+    replica_guard,
+    replication_state,
+    subprocesses,
+    tasks,
+    transfers,
+)
 from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.node.transfer_peers import TransferPeer, find_address, find_member, find_owner, read_etc_pve
 from pve_corosync.tools import connections, datacenter
@@ -127,6 +135,14 @@ def end_orphans(test: bool = False) -> tuple[list[Stall], list[Stall]]:
     return _end_transfers(orphans, test)
 
 
+def guard_replicas() -> None:
+    """Pause the replication of half-written disks, and hasten that of intact ones. Nothing is ended."""
+    for process, stall in find_stalls(transfers.find_vms).items():
+        if stall.get("half_written"):
+            replica_guard.pause_jobs(process, stall["guest"])
+    replica_guard.renew_spoiled_replicas()
+
+
 def count_orphans() -> int | None:
     """Return how many imports :func:`end_orphans` finds; None if that is not known."""
     try:
@@ -136,7 +152,7 @@ def count_orphans() -> int | None:
 
 
 def end_stranded(
-    given_up: Collection[str] | None = (), test: bool = False
+    given_up: Collection[str] | None = (), test: bool = False, roll_back: Collection[str] = ()
 ) -> tuple[list[Stall], list[Stall]]:
     """End the replications and the imports that can never finish.
 
@@ -147,6 +163,7 @@ def end_stranded(
 
     :param given_up: Stalled replications to or from these peer nodes are ended on any network. None means all
         nodes.
+    :param roll_back: The VMs whose half-written disks are rolled back, if each has a snapshot.
     """
     samples = _take_samples(transfers.find_transfers)
     deadline = time.monotonic() + STALL_S
@@ -157,6 +174,12 @@ def end_stranded(
         samples = _take_samples(transfers.find_transfers)
     stalls = _examine_samples(samples, transfers.find_transfers)
     stranded = {process: stall for process, stall in stalls.items() if _is_stranded(stall, given_up)}
+    for process, stall in stranded.items():
+        snapshots = [*stall.get("half_written", {}).values()]
+        if stall["guest"] in roll_back and snapshots and all(snapshots):
+            for snapshot in () if test else snapshots:
+                incoming_vms.roll_back(process, stall["guest"], snapshot, "-r")
+            del stall["half_written"]
     ended, left = _end_transfers(stranded, test)
     return ended, left + [
         stall for process, stall in stalls.items() if process not in stranded and _is_listed(stall)
@@ -185,7 +208,7 @@ def _end_transfer(process: Process, stall: Stall) -> None:
     if stall["kind"] == "send":
         transfers.end_send(process)
     elif stall.get("half_written"):
-        incoming_vms.pause_replication(process, stall["guest"])
+        replica_guard.pause_jobs(process, stall["guest"])
     elif is_incoming_vm(stall):
         incoming_vms.end_vm(process, stall["guest"], stall["peer"])
     else:

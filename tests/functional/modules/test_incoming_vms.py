@@ -11,12 +11,19 @@ from unittest import mock
 
 import pytest
 from pve_corosync.cluster import response_schemas
-from pve_corosync.node import incoming_vms, processes, stalled_transfers, transfers
+from pve_corosync.node import (
+    incoming_vms,
+    processes,
+    replica_guard,
+    replication_state,
+    stalled_transfers,
+    transfers,
+)
 from pve_corosync.node.import_scan import ImportScan
 from pve_corosync.texts import MAX_FILE
 from salt.exceptions import CommandExecutionError
 
-from tests.support.fakes.qemu_node import UNIX, Target
+from tests.support.fakes.qemu_node import ERROR, UNIX, Target, end_task
 from tests.support.fakes.transfer_node import (
     AGE,
     NOTHING,
@@ -263,6 +270,11 @@ def read_jobs(node):
     return {path.name: path.read_text().strip() for path in (node.root / "jobs").iterdir()}
 
 
+def refuse_rollback(node):
+    zfs = node.bin / "zfs"
+    zfs.write_text(zfs.read_text().replace("rollback*) echo 0 >written", "rollback*) exit 1"))
+
+
 def name_snapshot(seconds_after_start):
     return f"tank/data/vm-100-disk-0@__replicate_100-0_{int(time.time()) - AGE + seconds_after_start}__"
 
@@ -271,13 +283,16 @@ def start_mirror(node, snapshots, owner="pve1", volume=DISK, path=ZVOL):
     """Start a QEMU that exports its disk. ZFS has writes since the first snapshot, and none since another."""
     node.place_vm(owner, f"scsi0: {volume},size=8G\nscsi1: nas:100/vm-100-disk-1.raw\n")
     node.tool("pvesr", PVESR)
+    node.tool("blockdev", "")
     for job, enabled in JOBS.items():
         node.file(f"jobs/{job}", enabled)
     node.file("snapshots", "".join(f"{name}\n" for name in snapshots))
     node.file("written", "65536\n")
     first = "".join(snapshots[:1]).partition("@")[2]
     written = f"written@{first} tank/data/vm-100-disk-0"
-    answers = f'list*) cat snapshots ;; *" {written}") cat written ;; *) echo 0 ;;'
+    answers = (
+        f'rollback*) echo 0 >written ;; list*) cat snapshots ;; *" {written}") cat written ;; *) echo 0 ;;'
+    )
     node.tool("zfs", f'cd "$WORLD/root"; case "$*" in {answers} esac')
     qemu = node.start_qemu()
     export = '[{"node-name": "#block143", "shutting-down": false, "type": "nbd", "id": "drive-scsi0"}]'
@@ -298,6 +313,61 @@ def test_the_qemu_of_a_recovered_vm_is_left_until_its_replica_is_rolled_back(nod
     assert not node.calls("zfs rollback")
     node.file("written", "0\n")
     assert node.salt[function]()["ended"] and qemu.poll() == -signal.SIGTERM
+
+
+def test_the_rollback_of_a_recovered_vm_ends_its_qemu_and_is_harmless_if_it_is_typed_again(node):
+    qemu = start_mirror(node, [snapshot := name_snapshot(-5)])
+    assert node.salt["pvesr.end_stalled"](roll_back=["101"])["left"]
+    assert node.salt["pvesr.end_stalled"](roll_back=["100"], test=True)["ended"] and qemu.poll() is None
+    assert not node.calls("zfs rollback")
+    assert node.salt["pvesr.end_stalled"](roll_back=["100"])["ended"] and qemu.poll() == -signal.SIGTERM
+    assert node.calls("zfs rollback") == [f"zfs rollback -r {snapshot}"] and read_jobs(node) == JOBS
+    node.start_qemu("running", row="")
+    node.file("written", "65536\n")
+    assert node.salt["pvesr.end_stalled"](roll_back=["100"]) == NOTHING
+    assert len(node.calls("zfs rollback")) == 1
+
+
+def test_the_qemu_of_a_recovered_vm_stays_if_its_rollback_fails(node):
+    qemu = start_mirror(node, [name_snapshot(-5)])
+    node.salt["pvesr.end_orphans"]()
+    refuse_rollback(node)
+    with pytest.raises(CommandExecutionError, match="zfs rollback"):
+        node.salt["pvesr.end_stalled"](roll_back=["100"])
+    assert qemu.poll() is None and read_jobs(node)["100-0"] == "no"
+
+
+def test_jobs_that_stay_disabled_after_their_qemu_has_gone_are_reported_until_they_are_enabled(node):
+    def report(config):
+        node.file("etc/pve/replication.cfg", config)
+        return replica_guard.list_abandoned_jobs(transfers.list_transfers())
+
+    disabled = "local: 100-0\n\tdisable\n\nlocal: 100-1\n\nlocal: 100-2\n\tdisable\n"
+    qemu = start_mirror(node, [name_snapshot(-5)])
+    assert node.salt["pvesr.guard_replicas"]() is None and read_jobs(node)["100-0"] == "no"
+    assert report(disabled) == {} and qemu.poll() is None
+    qemu.kill()
+    qemu.wait()
+    shutil.rmtree(node.root / "run/pve-corosync", ignore_errors=True)  # as in a reboot
+    assert report(disabled) == {"100": ["100-0"]}
+    assert report("local: 100-0\n") == {} and report(disabled) == {}
+
+
+@pytest.mark.parametrize(
+    ("status", "tried_ago", "guests"),
+    [(ERROR, 65, ["100"]), ("OK", 65, []), (ERROR, 30, []), (ERROR, 900, [])],
+    ids=["failed", "arrived", "replicated since", "failed before its replication"],
+)
+def test_a_replica_that_a_failed_migration_may_have_written_is_renewed(node, status, tried_ago, guests):
+    node.tool("pvesr", PVESR)
+    for job, enabled in JOBS.items():
+        node.file(f"jobs/{job}", enabled)
+    end_task(node, status, kind="qmigrate")
+    states = {"100": {"local/pve2": {"last_try": int(time.time()) - tried_ago}}}
+    node.file(replication_state.JOB_STATES.lstrip("/"), json.dumps(states))
+    assert replica_guard.list_spoiled_guests() == guests
+    node.salt["pvesr.guard_replicas"]()
+    assert node.calls("pvesr schedule-now") == [f"pvesr schedule-now 100-{n}" for n in (0, 1) if guests]
 
 
 @pytest.mark.parametrize("function", ["pvesr.end_stalled", "pvesr.end_orphans"])
@@ -339,7 +409,8 @@ def test_the_qemu_of_a_recovered_vm_is_left_if_no_rollback_is_known(node, case):
     )
     if case == "zfs fails":
         node.tool("zfs", "exit 1")
-    assert [stall["half_written"] for stall in node.salt["pvesr.end_stalled"]()["left"]] == [{volume: ""}]
+    left = node.salt["pvesr.end_stalled"](roll_back=["100"])["left"]
+    assert [stall["half_written"] for stall in left] == [{volume: ""}]
     assert qemu.poll() is None
 
 
@@ -351,17 +422,19 @@ def test_an_old_copy_that_the_migration_has_not_written_is_never_rolled_back(nod
     assert not node.calls("zfs rollback")
 
 
-@pytest.mark.parametrize("is_refused", [False, True])
-def test_the_replica_of_a_vm_that_is_elsewhere_is_rolled_back_before_its_qemu_is_ended(node, is_refused):
+@pytest.mark.parametrize("case", ["written", "refused", "still in the page cache"])
+def test_the_replica_of_a_vm_that_is_elsewhere_is_rolled_back_before_its_qemu_is_ended(node, case):
     snapshot = name_snapshot(-5)
     qemu = start_mirror(node, [snapshot], owner="pve2")
-    if is_refused:
-        zfs = node.bin / "zfs"
-        zfs.write_text(zfs.read_text().replace("list*)", "rollback*) exit 1 ;; list*)"))
+    if case == "refused":
+        refuse_rollback(node)
+    elif case != "written":
+        node.file("written", "0\n")
     assert node.salt["pvesr.end_orphans"](test=True)["ended"] and not node.calls("zfs rollback")
     assert node.salt["pvesr.end_orphans"]()["ended"] and qemu.poll() == -signal.SIGTERM
-    changes = [call for call in node.calls() if call.startswith(("zfs rollback", "qm", "pvesr"))]
-    assert changes == [f"zfs rollback {snapshot}", "qm stop 100 --skiplock --migratedfrom pve2"]
+    changes = [call for call in node.calls() if call.startswith(("blockdev", "zfs rollback", "qm", "pvesr"))]
+    stop = "qm stop 100 --skiplock --migratedfrom pve2"
+    assert changes == [f"blockdev --flushbufs {ZVOL}", f"zfs rollback {snapshot}", stop]
 
 
 def test_nothing_is_rolled_back_under_a_qemu_that_no_longer_waits(node):
@@ -369,6 +442,14 @@ def test_nothing_is_rolled_back_under_a_qemu_that_no_longer_waits(node):
     node.file("run/qemu-server/100.states", "inmigrate paused")
     with pytest.raises(CommandExecutionError, match="VM 100"):
         node.salt["pvesr.end_orphans"]()
+    assert not node.calls("zfs rollback")
+
+
+def test_the_typed_rollback_asks_qemu_again(node):
+    start_mirror(node, [name_snapshot(-5)])
+    node.file("run/qemu-server/100.states", "inmigrate running")
+    with pytest.raises(CommandExecutionError, match="VM 100"):
+        node.salt["pvesr.end_stalled"](roll_back=["100"])
     assert not node.calls("zfs rollback")
 
 
