@@ -25,9 +25,11 @@ from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import Failover, Reason
+from pve_corosync.history.journal import find_unfinished_run
 from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
+from pve_corosync.report import PastRun
 from pve_corosync.tools import datacenter
 
 #: seconds after which a network whose port test has failed ranks before those that have failed just now, so
@@ -69,14 +71,23 @@ def choose_move(diagnosis: Diagnosis, down: Collection[str], force: Iterable[str
 
 
 def find_running_layout(diagnosis: Diagnosis) -> Layout | None:
-    """Return the active layout, or else the derived one whose links run; None if there is neither.
+    """Return the active layout, or else that of a failover that was stopped in its link change; or None.
 
-    A derived layout is active only with a layout record. A run that was stopped in its link change has
-    written none, but shows in a link on the spare network that the pillar's layout lacks.
+    The journal names that layout. Its intermediate links may happen to match another one, so they are only
+    the second choice: a derived layout shows in a link on the spare network that the pillar's layout lacks.
     """
     if diagnosis.active_layouts:
         return diagnosis.layout
     choice = _Choice(diagnosis, diagnosis.failed_networks)
+    name = (find_unfinished_run(diagnosis.past_runs, diagnosis.now) or PastRun()).get("layout", "")
+    if name != diagnosis.wanted and diagnosis.layouts.has(name):
+        begun = diagnosis.layouts[name]
+        if (
+            choice.is_sufficient(begun)
+            and choice.has_sound_link(begun)
+            and not choice.has_side_effects(begun)
+        ):
+            return begun
     added = {*diagnosis.topology.alive()}.difference(diagnosis.list_networks(diagnosis.wanted))
     derived = [layout for layout in choice.list_derived() if layout.via in added]
     return next((layout for layout in derived if runs_links_of(choice.cluster, layout)), None)

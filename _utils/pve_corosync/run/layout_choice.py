@@ -21,11 +21,13 @@ Only the layout is chosen here. Skipping a node or overriding an error is left t
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.commands import FAILOVER
 from pve_corosync.diagnosis import failover_choice
@@ -37,7 +39,9 @@ from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.reader import LayoutError
 from pve_corosync.plan import gaps
 from pve_corosync.plan.request import Request
-from pve_corosync.run.backend import RunBackend
+from pve_corosync.report import PastRun
+from pve_corosync.results import BROKEN_OFF, UNDER_WAY
+from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.survey import complete_facts
 
 
@@ -51,15 +55,18 @@ class LayoutChoice:
     reason: str = ""
 
 
-def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) -> LayoutChoice:
+def choose_layout(
+    request: Request, observed: Cluster, usual: str = FAILOVER, past: Iterable[PastRun] = ()
+) -> LayoutChoice:
     """Return the layout for a failover, from what is known of the networks. Pure.
 
     :param usual: The layout to prefer. It is also the fallback if no layout is known to help. The pillar need
         not define it.
+    :param past: The earlier runs, of which the last may have to be resumed.
     :raises LayoutError: No failover is needed, and the pillar does not define ``usual``.
     :raises RunError: The cluster has quorum, a network in use is down or unstable, and no layout helps.
     """
-    diagnosis = diagnose_request(request, observed)
+    diagnosis = diagnose_request(request, observed, past=past)
     networks = diagnosis.networks
     left_and_down = filter(networks.is_down, networks.left)
     down = list(dict.fromkeys([*diagnosis.failed_networks, *left_and_down]))
@@ -164,13 +171,17 @@ def _find_begun_failover(diagnosis: Diagnosis, down: list[str]) -> str:
 
 
 def choose_tested_layout(
-    request: Request, backend: RunBackend, observed: Cluster
+    request: Request, backend: MasterBackend, observed: Cluster
 ) -> tuple[LayoutChoice, Cluster]:
     """Choose a failover's layout after testing the networks; return the choice and the updated cluster.
 
     A node without quorum includes its pings in its facts. So the usual failover in an outage needs no further
     call to the nodes.
     """
+    is_halfway = not locate(observed, request.config.layouts).active
+    runs = backend.read_past_runs() if is_halfway else []
+    # A killed run looks as if it were under way, because this one holds the lock and has no journal yet.
+    past = [run | {"result": BROKEN_OFF} if run["result"] == UNDER_WAY else run for run in runs]
 
     def choose(cluster: Cluster) -> LayoutChoice:
         """Choose as if dead runs held no locks on the nodes.
@@ -178,7 +189,7 @@ def choose_tested_layout(
         Those locks would rule out every layout, although the link change can take them over.
         """
         unlocked, _held, _findings = drop_dead_locks(cluster, backend.finished_runs)
-        return choose_layout(request, unlocked)
+        return choose_layout(request, unlocked, past=past)
 
     is_outage = not all(node.quorate for node in request.view(observed).members.values())
     if is_outage and not gaps.may_hide_loss(request, observed):

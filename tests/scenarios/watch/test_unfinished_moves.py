@@ -105,6 +105,31 @@ def test_the_rollback_of_a_try_ends_no_move_although_it_renews_the_record_of_an_
     assert read_goal_while_paused(world)
 
 
+@pytest.mark.parametrize("resumer", ["operator", "watch"])
+def test_a_killed_failover_is_resumed_although_its_links_match_a_derived_layout(resumer):
+    with open_watched_cluster("guide/2", home="auto", healthy_for=60) as line:
+        world, changes = line.world, []
+
+        def kill_after_the_second_change():
+            changes.append(world.now)
+            if len(changes) == 2:
+                world.is_killed = True
+                raise Killed
+
+        world.on_change = kill_after_the_second_change
+        line.cut_network("private")
+        line.watch(100, lambda: len(changes) >= 2)
+        if resumer == "operator":
+            assert world.type(world.ask_status()["command"])[-1]["retcode"] == 0
+        line.watch(200)
+        assert world.run("corosync.status")["in_force"] == ["degraded"]
+
+        line.bring_up("private")
+        line.watch(400)
+
+        assert world.run("corosync.status")["in_force"] == ["nominal"]
+
+
 @pytest.mark.parametrize("is_killed", [False, True], ids=["by the run", "by the guards"])
 def test_a_rollback_before_a_failback_has_moved_the_names_brings_the_next_one_no_earlier(is_killed):
     """The watch may drop the move and its count of tries, but healthy_for begins again."""
