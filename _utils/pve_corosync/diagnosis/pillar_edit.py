@@ -6,7 +6,7 @@ and must not advise a failback.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from typing import Literal
 
@@ -40,6 +40,18 @@ class PillarEdit:
     def describe(self) -> str:
         """Return the changes as a part of a sentence: ``adds link 1 on public``."""
         return join_names(format_message(f"edit/{change.action}", **vars(change)) for change in self.changes)
+
+    def describe_keeping(self, networks: Collection[str]) -> list[str]:
+        """Return a note on how to keep each link that would be removed: another tool may have added it.
+
+        :param networks: The pillar's networks.
+        """
+        notes = []
+        for change in self.changes:
+            if change.action == "remove":
+                key = "edit/keep" if change.old in networks else "edit/keep-unlisted"
+                notes.append(format_message(key, layout=self.layout, link=change.link, old=change.old))
+        return notes
 
 
 @dataclass(frozen=True)

@@ -419,7 +419,8 @@ def unapplied_edit(case: Diagnosis) -> Conclusion | None:
         text = case.format_message("edit/untested", **about, networks=silent)
         probe = Command(commands.command("probe", edit.layout, case.skip))
         return Conclusion("pillar-changed", text, probe, command.format_note("edit/if-tested"))
-    return case.conclude("pillar-changed", key, command, **about)
+    notes = edit.describe_keeping(case.layout.networks)
+    return case.conclude("pillar-changed", key, command, notes, **about)
 
 
 def ha_released(case: Diagnosis) -> Conclusion | None:

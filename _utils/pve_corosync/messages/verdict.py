@@ -223,6 +223,8 @@ edit/layout | {cluster} has quorum, and the pillar {changes} in layout {layout}.
 edit/names | {cluster} has quorum, and the pillar {changes}. It also moves the node names to {network}. Apply both:
 edit/add | adds link {link} on {new}
 edit/remove | removes link {link} on {old}
+edit/keep | To keep link {link} instead, set corosync:layouts:{layout}:links:{link}:network to {old} in the pillar.
+edit/keep-unlisted | To keep link {link} instead, add its addresses below corosync:nodes as a new network, and set corosync:layouts:{layout}:links:{link}:network to that name.
 edit/move | moves link {link} from {old} to {new}
 changed/timers | {cluster} has quorum, but leave_lossy_links is not in effect: it is new, or a link was down. To apply its strict ping settings now:
 changed/what | Different from the pillar: {what}

@@ -60,6 +60,22 @@ def test_status_and_plan_name_the_edit_and_apply_ends_it(edited, running, wanted
     assert world.ask_status()["kind"] == "healthy"
 
 
+@pytest.mark.parametrize("is_listed", [True, False])
+def test_status_says_how_to_keep_a_link_that_another_tool_has_added(edited, is_listed):
+    world = edited({0: "vrack", 1: "third"}, ONE)
+    nodes = world.pillar["nodes"].values()
+    removed = [] if is_listed else [node["addresses"].pop("third") for node in nodes]
+    (note,) = world.ask_status()["also"]
+    key = "edit/keep" if is_listed else "edit/keep-unlisted"
+    assert note == format_message(key, layout="nominal", link=1, old="third")
+
+    for node, own in zip(nodes, removed):
+        node["addresses"]["third"] = own
+    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "third"}
+
+    assert world.ask_status()["kind"] == "healthy"
+
+
 def test_apply_has_the_short_screen(edited):
     world = edited(ONE, BOTH)
     backend = SimulatedCluster(build_request(load_config(world.pillar)), world.sim)
