@@ -13,9 +13,11 @@ import sys
 import time
 import traceback
 from pathlib import Path
+from unittest import mock
 
-from pve_corosync.node import storages, transfers
+from pve_corosync.node import incoming_vms, storages, transfers
 from pve_corosync.node.processes import ProcessTable
+from pve_corosync.tools import zfs
 
 STORAGE = "local-zfs"
 POOL = "rpool/data"
@@ -212,6 +214,20 @@ def repeat_migration(disk, is_ended):
         if is_ended:
             end_receive()
     yield "disk", disk.describe() if disk.exists() else None
+
+
+def roll_back_under_qemu(disk):
+    """A migration's QEMU has the replica open, and its last writes are still in the page cache."""
+    disk.receive("base")
+    snapshot = zfs.find_rollback_snapshot(storages.read_snapshots(), disk.dataset, before=1500)
+    yield "untouched", incoming_vms._is_written(snapshot)
+    disk.write("guest")
+    yield "written", incoming_vms._is_written(snapshot)
+    with disk.open() as file, mock.patch.object(incoming_vms, "_is_waiting"):
+        file.write(CONTENTS["next"])
+        incoming_vms.roll_back(mock.Mock(), "100", snapshot)
+    yield "rolled back", incoming_vms._is_written(snapshot)
+    yield "disk", disk.describe()
 
 
 def use_subvolume(_disk):

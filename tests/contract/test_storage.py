@@ -78,6 +78,10 @@ REPLICATION = {
 }
 #: the lab has no stand-in for the further ones.
 CASES = REPLICATION | {
+    "a replica that QEMU has open is rolled back, with the writes in the page cache": (
+        ["roll_back_under_qemu"],
+        {"untouched": False, "written": True, "rolled back": False, "disk": ["base", [BASE]]},
+    ),
     "a write to a subvolume shows": (["use_subvolume"], {"untouched": REPLICA, "written": WRITTEN}),
     "an exported pool is importable, not empty": (
         ["export_pool"],
