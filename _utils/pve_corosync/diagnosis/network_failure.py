@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Any
 
+from pve_corosync import addresses as ip
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Pair
 from pve_corosync.cluster.layouts.active_layout import list_regained_networks, list_replaced_networks
@@ -209,6 +210,10 @@ def diagnose_counting_link(diagnosis: Diagnosis) -> Conclusion | None:
 
 def _advise_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> Conclusion | None:
     notes = _describe_unanswered(diagnosis)
+    networks = diagnosis.layout.networks
+    cut = diagnosis.networks.select_cut(down)
+    if public := [name for name in cut if not all(map(ip.private, networks.get(name, {}).values()))]:
+        notes.append(format_message("dead-link/ban", networks=public))
     if not (diagnosis.active_layout or list_replaced_networks(diagnosis.topology.cluster)):
         return Conclusion(KIND, _describe_repair(diagnosis, down), notes=notes)
     if _are_given_up(diagnosis, down):

@@ -4,7 +4,7 @@ TEXT = """
 port-filtered | link {link}: UDP {port} from {nodes[0]} ({addresses[0]}) does not reach {nodes[1]} ({addresses[1]})
     -> {rule}
 port-filtered/down | {network} is still down, or all its ports are blocked: nothing arrives in either direction between {pairs}
-    -> repair {network}; if ping works there, open the ports: {command}
+    -> repair {network}; a ban by CrowdSec or sshguard looks the same. If ping works there, open the ports: {command}
 port-busy | link {link} was not tested on {nodes[0]}: {program} uses UDP {port} on {address}
     -> end that program, or choose another link number
 port-busy/corosync |
@@ -50,8 +50,6 @@ substitute-closed/primary | SSH works over {primary}, which can take the node na
     -> if {network} is closed on purpose, set corosync:layouts:{layout}:primary to {primary}
 substitute-closed/layout | SSH works over {primary}, which can take the node names in place of {network}
     -> if {network} is closed on purpose, copy the pillar's layout {home} as {layout}, with `primary: {primary}`
-substitute-closed/only | if {names} fails, no other network allows SSH, which the node names need
-    -> if {network} is closed on purpose, exempt only the nodes ({addresses}): in your firewall, and in ListenAddress of sshd
 
 # phrases
 ssh-ban | A refused login can earn a ban, which outlasts its cause ("Lift a ban" in firewall.md in the manual). To check, on {node}: journalctl -u ssh; fail2ban-client banned
@@ -64,7 +62,7 @@ rehearsed/files | Corosync accepts {count} {count:file|files}
 rehearsed/ssh | ssh connects over {networks:and}
 port-on | {port} on {network}
 not-rehearsed | not rehearsed yet: {layouts}
-rule-to-add | on {node}, allow it: salt {minion} state.apply corosync.firewall; or add 'IN ACCEPT -source {source} -p udp -dport {ports}' to [RULES] in /etc/pve/firewall/cluster.fw; or, with nftables, '{version} saddr {source} udp dport {port} accept'; the provider's firewall may block it, too
+rule-to-add | on {node}, allow it: salt {minion} state.apply corosync.firewall; or add 'IN ACCEPT -source {source} -p udp -dport {ports}' to [RULES] in /etc/pve/firewall/cluster.fw; or, with nftables, '{version} saddr {source} udp dport {port} accept'; the provider's firewall may block it too, and so may a ban by CrowdSec or sshguard ("Lift a ban" in firewall.md in the manual)
 probing | testing {links}
 probing/new | testing {count} new {count:link|links}: {links}
 probed | open both ways: {links}

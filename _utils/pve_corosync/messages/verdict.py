@@ -174,6 +174,7 @@ unstable/stop | {others:and} can write again if you stop Corosync on {nodes:and}
 unstable/stop/ha |  HA THEN RESETS {nodes:and}, with {nodes:its|their} guests; after the boot, stop Corosync again.
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 counting | {cluster} has quorum. Link {link} ({network}) answers again, and Corosync reconnects it within {seconds} s.
+dead-link/ban | If {networks:and} {networks:works|work} for other traffic, CrowdSec or sshguard may have banned a node: see "Lift a ban" in firewall.md in the manual.
 dead-link/risk | ; only one link is left
 dead-link/failed-over | {cluster} failed over to {target} at {time} and has quorum, but {cause}{risk}. When {networks:and} {networks:is|are} repaired, fail back:
 dead-link/given-up | {cluster} has quorum{place}, but {cause}. Layout {layout} does not use {networks:and}, so end the failover now:

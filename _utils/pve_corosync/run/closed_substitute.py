@@ -13,11 +13,10 @@ CODE = "substitute-closed"
 
 
 def suggest_edit(run: Run, observed: Cluster) -> list[Finding]:
-    """Return a finding that suggests a change of the pillar or the firewall after a failed rehearsal.
+    """Return a finding that suggests a change of the pillar after a failed rehearsal.
 
     The list is empty unless the rehearsal failed on a spare network that refuses SSH or filters a link's
-    port. The advice is to remove that network from the pillar, to move the node names to another network, or
-    to let the nodes through the firewall.
+    port. The advice is to remove that network from the pillar, or to move the node names to another network.
     """
     request = run.request
     layout, home = request.layout, request.config.get_layout()
@@ -35,8 +34,7 @@ def suggest_edit(run: Run, observed: Cluster) -> list[Finding]:
             words = {"home": home.name}
             variant = "primary" if is_defined else "layout"
             return [found(CODE, variant, network=layout.primary, layout=name, primary=network, words=words)]
-    addresses = [*layout.primary_addresses.values()]
-    return [found(CODE, "only", network=layout.primary, addresses=addresses, words={"names": home.primary})]
+    return []
 
 
 def _is_dispensable(request: Request, cluster: Cluster) -> bool:

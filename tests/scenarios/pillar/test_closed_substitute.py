@@ -59,10 +59,10 @@ def test_the_failover_layout_gets_another_network_for_the_names():
         assert site.type(PROBE)["retcode"] == 0
 
 
-def test_without_another_network_the_nodes_are_to_be_exempted():
+def test_without_another_network_the_remedy_for_ssh_is_the_only_one():
     with open_closed(Design(RINGS, "lan"), *RINGS) as site:
-        edit = ask_for_edit(site)
-        site.sim.admits_peer_ssh = lambda network, one, _two: (
-            network == "lan" or site.sim.address(network, one) in edit["addresses"]
-        )
+        findings = site.type(PROBE)["findings"]
+        assert {item["code"] for item in findings} == {"ssh-refused"}
+        opened = {site.sim.nets[item["data"]["address"]] for item in findings}
+        site.sim.admits_peer_ssh = lambda network, _one, _two: network in {"lan", *opened}
         assert site.type(PROBE)["retcode"] == 0
