@@ -50,7 +50,7 @@ FACTS_SCHEMA = {
     "problems!": {response_schemas.text: response_schemas.text},
 }
 
-Row = TypeVar("Row", "Guest", "Job", "HaOnNode")
+Row = TypeVar("Row", "Guest", "Job", "HaOnNode", "RebootFacts")
 
 
 @dataclass(frozen=True)
@@ -78,18 +78,7 @@ class RebootFacts:
         if jobs is not None:
             jobs = [_from_dict(Job, job | {"name": name}) for name, job in jobs.items()]
         ha = _from_dict(HaOnNode, row["ha"]) if row.get("ha") else None
-        return cls(
-            row["boot"],
-            guests,
-            jobs,
-            ha,
-            row.get("tasks"),
-            row.get("packages"),
-            row["problems"],
-            row["ceph"],
-            row.get("incoming"),
-            row.get("unfinished_packages"),
-        )
+        return _from_dict(cls, row | {"guests": guests, "jobs": jobs, "ha": ha})
 
 
 def _from_dict(record_type: type[Row], row: dict[str, Any]) -> Row:

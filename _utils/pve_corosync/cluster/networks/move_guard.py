@@ -73,11 +73,6 @@ class MoveGuard:
         peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]
         return [peer for peer, answer in self._ping(addresses, peers).items() if answer is None]
 
-    def reaches_all(self, addresses: Addresses) -> bool:
-        """Return whether every peer in this node's quorum answers on a network."""
-        peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]
-        return all(self._ping(addresses, peers).values())
-
     def misses_peer(self, addresses: Addresses) -> bool:
         """Return whether a peer in this node's quorum does not answer on a network, even after a wait."""
         peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]

@@ -419,13 +419,6 @@ class NetworkView:
         """Return ``(network, pair, link number)`` of each running link, with the names of :meth:`rename`."""
         return [(self._subnets.get(name, name), pair, n) for name, pair, n in self.topology.networks()]
 
-    def list_failed(self) -> list[str]:
-        """Return the networks that are down, or unstable while a better one exists, and that are needed.
-
-        A required link, node names, migration, replication or storage need a network; see :attr:`failed`.
-        """
-        return [*self.failed]
-
     def _list_pairs(self, usage: Usage) -> list[Pair]:
         return [*itertools.combinations(sorted(self.cluster.members.keys() & usage.addresses.keys()), 2)]
 

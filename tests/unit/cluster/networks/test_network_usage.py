@@ -175,7 +175,7 @@ def test_nothing_is_pinged_if_links_show_all_that_is_used():
 
 def test_networks_are_pinged_without_quorum():
     view = reach.view_networks(pinged(site(MIGRATION, dead={"vrack", "third"})))
-    assert (view.list_failed(), view.is_up("public")) == (["vrack", "third"], True)
+    assert ([*view.failed], view.is_up("public")) == (["vrack", "third"], True)
 
 
 def test_nodes_that_cannot_ping_raise_no_alarm():
