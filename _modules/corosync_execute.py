@@ -27,10 +27,12 @@ from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Data, Flag, Name, Number, Rows, Seconds, Text
 from pve_corosync.api.public_function import internal
+from pve_corosync.cluster.majority import WriteTest
 from pve_corosync.cluster.step_outcome import StepOutcome, StillRunning
 from pve_corosync.node import carrier_check, daemon, files, link_block, runs, systemd_timer, write_guard
 from pve_corosync.node import stage as staging
 from pve_corosync.node import step as step_executor
+from pve_corosync.node import step_back as stepping_back
 from pve_corosync.node.runs import Phase, Txn, Txns
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -400,3 +402,39 @@ def abandon_links(request: Text) -> dict:
         return {"blocked": link_block.abandon(ends, name)}
     except (ValueError, KeyError, TypeError, AttributeError) as exc:
         raise SaltInvocationError(f"request: no links and sockets: {exc!r}") from None
+
+
+# ---- a node that stalls the majority ----
+
+
+@internal
+@public
+def try_write(request: Text) -> WriteTest:
+    """Wait until ``/etc/pve`` takes a write, and return a ``cluster.majority.WriteTest``.
+
+    :param request: The JSON object ``{"seconds"}`` with the longest wait, encoded as for ``abandon_links``.
+    """
+    try:
+        seconds = float(json.loads(bytes.fromhex(request))["seconds"])
+    except (ValueError, KeyError, TypeError) as exc:
+        raise SaltInvocationError(f"request: no seconds: {exc!r}") from None
+    return stepping_back.try_write(seconds)
+
+
+@internal
+@public
+def step_back(request: Text) -> dict:
+    """Stop Corosync on this node because it stalls the other nodes, or undo that; return the request.
+
+    :param request: The JSON object ``{"action"}``, encoded as for ``abandon_links``. The action is ``stop``,
+        ``start``, or ``restore`` with the ``digest`` of an earlier local corosync.conf to put back.
+    """
+    actions = {"stop": stepping_back.stop_corosync, "start": stepping_back.start_corosync}
+    actions["restore"] = lambda: stepping_back.restore_file(order.get("digest"))
+    try:
+        order = json.loads(bytes.fromhex(request))
+        act = actions[order["action"]]
+    except (ValueError, KeyError, TypeError) as exc:
+        raise SaltInvocationError(f"request: no action: {exc!r}") from None
+    act()
+    return order

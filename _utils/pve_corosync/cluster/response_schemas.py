@@ -337,7 +337,7 @@ EXIT = {
 FACTS = {
     "node minion pillar refused disk disk_folder gateway master_source": text,
     "time uptime unchecked_s": number,
-    "has_newer_key quit_on_old_file watch_blocked lacks_sendmail lacks_watch_timer": flag,
+    "has_newer_key stepped_back quit_on_old_file watch_blocked lacks_sendmail lacks_watch_timer": flag,
     "members_without_mail": [NODEID],
     "corosync": {"version state": text, "encrypts": flag},
     "local cluster_file": COPY,

@@ -18,6 +18,7 @@ halves-lost | {node} lost files when the /etc/pve of {survivor} replaced its own
 file-older | {nodes:and} {nodes:has|have} an older corosync.conf, with which Corosync exits when it connects to the other nodes
     -> once {nodes:it is|they are} back: {again}
 why-back | {lost:and} lost quorum
+why-back/join | {nodes:and} stalled all writes
 why-back/writes | writes failed over the new link
 guards-kept | The write guard on {nodes:and} was not ended, and may still undo the change: {error}. To end it, type there: salt-call --local corosync.disarm_back
 writes-unguarded | {nodes:and} ran no write guard during the change: {error}
@@ -31,6 +32,13 @@ node-lost | {nodes:and} went offline during the run, which is not a network fail
     -> once {nodes:it is|they are} back, see what is left to do: {salt-run:corosync.status}
 run-outage | a network failed during the run: {faults:;}
     -> see what to do: {salt-run:corosync.status}
+stepped-back | no node could write after {nodes:and} had joined, so Corosync was stopped there
+    -> repair the network of {nodes:and}, then: {salt-run:corosync.status}
+stepped-back/in-vain | no node could write after {nodes:and} had joined; a stop of Corosync there did not help, and was undone
+    -> see what to do: {salt-run:corosync.status}
+step-back/stop | no node can write: stopping Corosync on {nodes:and}
+step-back/start | that did not help: starting Corosync on {nodes:and} again
+step-back/restore | restoring the previous corosync.conf on {nodes:and}
 went-back | {cause}, so the run was rolled back to {target}
     -> see why: {again}
 back-failed | {cause}, and the rollback to {target} failed: {why}

@@ -55,7 +55,10 @@ watch-refused/ssh | nothing was changed, and the watch does not try again, becau
 timers/changed | the strict ping settings are changed (config_version {version})
 
 # it brings back a skipped node
-watch-rejoin | {node} has missed a change; starting its Corosync with the current corosync.conf
+watch-stop | {cause}, so no node can write; stopping Corosync on {nodes:and}
+watch-stop/done | {cause}, and no failover helped. The watch has stopped Corosync on {nodes:and}, so that the other nodes can write. If HA is active on {nodes:and}, it resets {nodes:it|them} within a minute, and restarts {nodes:its|their} HA guests elsewhere
+    -> repair the network of {nodes:and}; the watch then starts Corosync there again
+watch-rejoin | {node} can rejoin; starting its Corosync with the current corosync.conf
 watch-rejoined | {node} is a member again
 watch-synced | {nodes:and} had missed an upgrade of pve-corosync, and now {nodes:has|have} the master's version
 watch/rejoined | {node} has rejoined

@@ -37,6 +37,7 @@ from pve_corosync.node import (
     processes,
     runs,
     sent_files,
+    step_back,
     storages,
     stored_records,
     subprocesses,
@@ -129,6 +130,10 @@ def gather_facts(
         report["pauses"] = pause_record.parse_log(logged, time.time())
     if node.is_stopped and boot.has_quit_on_old_file():
         report["quit_on_old_file"] = True
+    if node.quorate and node.writable:
+        step_back.forget()
+    elif step_back.is_noted():
+        report["stepped_back"] = True
     if node.runs and boot.has_changed_since_start(AUTHKEY):
         report["has_newer_key"] = True
     if node.quorate and node.ha.get("late_manager"):

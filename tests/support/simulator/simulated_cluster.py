@@ -44,6 +44,7 @@ from tests.support.simulator.simulated_followup import NOT_MOUNTED, FollowupFunc
 from tests.support.simulator.simulated_guards import GuardFunctions
 from tests.support.simulator.simulated_members import NO_HA, MemberFunctions
 from tests.support.simulator.simulated_samples import SimulatedSampler
+from tests.support.simulator.simulated_step_back import StepBackFunctions
 
 NODES = ("pve1", "pve2")
 SETTINGS = parse_settings(None)
@@ -100,7 +101,7 @@ class TwoSides(BaseException):
     """Two sides of a cluster have quorum; no run may take that for an error of its own."""
 
 
-class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
+class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepBackFunctions):
     """The ports of a run on the master, or on a node if the request is one of ``masterless.node_request``.
 
     Each function of a node is a method here, ``corosync.stage`` is ``corosync_stage``.
@@ -264,7 +265,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
                 facts["lacks_access_entries"] = self.run_on_node(name, noted_move.lacks_entries, *seen)
             facts["open_subnet"] = self.find_open_subnet(name)
         if name in self.sim.daemons:
-            facts |= self.sim.report_firewall(name)
+            facts |= self.sim.report_firewall(name) | self.report_step_back(name)
         if name in self.guards:
             facts["guard"] = dict(self.guards[name].record)
         if name in self.sent:
@@ -456,6 +457,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             self.txn, self.kept = txn, {}
         if not said:
             self.locks.add(name)
+            self.earlier_files.add(daemon.local or "")
             self.staged_by[name] = txn
             self.goals[name] = steps and steps[-1]["conf"]
             self.ready[name] = back

@@ -311,6 +311,10 @@ class Machine(FirewallPrograms):
             return 0, "\n".join(map(self._show_unit, arguments[arguments.index("--") + 1 :]))
         if arguments == ["start", "--job-mode=ignore-dependencies", "pve-cluster.service"]:
             return (1, error) if (error := self.backend.start_pmxcfs(self.name)) else (0, "")
+        elif arguments == ["stop", "corosync.service"]:
+            self.daemon.runs, self.daemon.unit = False, "inactive"
+            self.sim.stop_qdevice(self.name)
+            self.sim.ring += 1
         elif arguments == ["start", "corosync.service"]:
             if not self.daemon.runs and (error := self.backend.start_corosync(self.name)):
                 return 1, error

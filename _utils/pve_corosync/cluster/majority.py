@@ -1,0 +1,78 @@
+"""The majority that can write while other nodes are cut off, and whether it can do without them. Pure.
+
+Corosync's token passes every member. So one node with a bad path stalls the writes of all nodes, and HA then
+resets them all. :mod:`pve_corosync.run.step_back` takes such a node out.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Collection
+from typing import TypedDict
+
+from pve_corosync.cluster import device_votes
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import quality
+from pve_corosync.cluster.topology import Topology
+from pve_corosync.conf.startup_settings import list_enabled_options
+
+
+class WriteTest(TypedDict, total=False):
+    """The result of ``corosync.try_write``. It has only ``can_write`` if that is True, or Corosync is off."""
+
+    can_write: bool
+    reaches: list[str]  #: the peers to which a link is connected, or whose address on a link answers
+    reaches_arbiter: bool
+
+
+def find_majority(cluster: Cluster) -> list[str]:
+    """Return the nodes that can write; [] unless they are one partition, whose own votes give it quorum.
+
+    The votes are counted because a node that was just cut off still reports quorum for some seconds.
+    """
+
+    def can_write(group: list[str]) -> bool:
+        nodes = [*map(cluster.node, group)]
+        has_device = all(node.quorum.get("qdevice_votes") for node in nodes)
+        return all(node.quorate and node.writable for node in nodes) and has_votes(cluster, group, has_device)
+
+    groups = [*filter(can_write, Topology(cluster).partitions)]
+    if len(groups) != 1:
+        return []
+    # No UDP test may have run yet. Lost echoes that a filter can explain must not count as a stall.
+    tested = cluster.with_nodes(*(cluster.node(name).with_facts(lacks_exchange=True) for name in groups[0]))
+    return [] if quality.is_quorum_disturbed(tested) else groups[0]
+
+
+def has_votes(cluster: Cluster, group: Collection[str], has_device: bool) -> bool:
+    """Return whether a group has quorum by the votes of corosync.conf, which ``pvecm expected`` ignores."""
+    votes, device = cluster.votes(), device_votes.count_expected(cluster)
+    own = sum(votes.get(name, 0) for name in group)
+    if "two_node" in list_enabled_options(cluster.view.quorum) and len(votes) == 2 and not device:
+        return own > 0
+    return own > 0 and 2 * (own + device * has_device) > sum(votes.values()) + device
+
+
+def has_quorum_alone(cluster: Cluster, tests: dict[str, WriteTest]) -> bool:
+    """Return whether the nodes of these failed test writes are known to have quorum without any other node.
+
+    Their membership does not show that, because it keeps changing while a member's path loses packets.
+    """
+    running = {name: test for name, test in tests.items() if test.get("reaches") is not None}
+    are_connected = all(two in running[one]["reaches"] for one, two in itertools.permutations(running, 2))
+    has_device = all(test.get("reaches_arbiter") for test in running.values())
+    return are_connected and has_votes(cluster, running, has_device)
+
+
+def is_held_back(cluster: Cluster, name: str) -> bool:
+    """Return whether a node has stepped back, and other nodes have quorum without it.
+
+    Such a node may join again only over paths for which :func:`is_measured_sound` holds.
+    """
+    others = cluster.with_quorum
+    return cluster.node(name).has_stepped_back and bool(others) and name not in others
+
+
+def is_measured_sound(cluster: Cluster, ends: dict[str, str]) -> bool:
+    measured = quality.measure_path(cluster, ends)
+    return measured is not None and not measured.is_failing

@@ -1,0 +1,71 @@
+"""A node's part in :mod:`.run.step_back`: the test write, the stop of Corosync, and the note of that stop."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+
+from pve_corosync.cluster.majority import WriteTest
+from pve_corosync.cluster.node import Node
+from pve_corosync.node import cluster_file, daemon, files, ping, subprocesses, systemd_timer
+from pve_corosync.tools import corosync, qdevice
+
+#: exists from the stop until this node has quorum again; it stays over a boot.
+NOTE = f"{files.STATE_DIR}/stepped-back"
+UNIT = "corosync.service"
+#: the seconds for a clean stop, which took up to 2.2 s at 30 % loss. A daemon that needs longer is killed.
+STOP_S = 3.0
+SYSTEMD_S = 10.0
+#: the seconds for a query of Corosync or the QDevice. A daemon that is forming a membership does not answer.
+QUERY_S = 0.5
+
+
+def try_write(seconds: float) -> WriteTest:
+    """Wait for a write to ``/etc/pve``. If none passes, report what this node's quorum could rest on."""
+    with contextlib.suppress(files.Failed):
+        cluster_file.wait_writable(seconds, is_large=True)
+        return {"can_write": True}
+    if daemon.read_unit_state()["state"] != "active":
+        return {"can_write": False}
+    results = daemon.query("cmap", "stats", "addresses", timeout=QUERY_S)
+    text = files.read_text(files.path(files.LOCAL_CONF))
+    own = daemon.parse_output(corosync.ip_addresses, results["addresses"])
+    node = Node(files.host(), {"addresses": own, "local": {"text": text}})
+    links = daemon.parse_links(results, daemon.parse_runtime(results))
+    pings = ping.ping_all(node, [*node.configured.values()])
+    reaches = {peer for peer, rows in links.items() if any(row["connected"] for row in rows.values())}
+    reaches |= {peer for row in node.configured.values() for peer, at in row.items() if pings.get(at)}
+    has_arbiter = qdevice.is_connected(subprocesses.run(qdevice.STATUS_COMMAND, timeout=QUERY_S).out)
+    return {"can_write": False, "reaches": sorted(reaches), "reaches_arbiter": has_arbiter}
+
+
+def stop_corosync() -> None:
+    """Stop Corosync within seconds, and note that. A full disk does not prevent the stop."""
+    if subprocesses.run(["systemctl", "stop", UNIT], timeout=STOP_S).rc != 0:
+        subprocesses.run(["systemctl", "kill", "--signal=KILL", UNIT], timeout=SYSTEMD_S)
+        subprocesses.output(["systemctl", "stop", UNIT], SYSTEMD_S)
+    with contextlib.suppress(OSError):
+        files.write_json(files.path(NOTE), time.time())
+
+
+def start_corosync() -> None:
+    """Undo :func:`stop_corosync`. The caller knows that no node has got a newer corosync.conf since."""
+    subprocesses.output(["systemctl", "start", UNIT], SYSTEMD_S)
+    systemd_timer.start_qdevice()
+    forget()
+
+
+def restore_file(digest: str) -> None:
+    """Put an earlier local corosync.conf back, so that a boot does not repeat the join."""
+    for path in files.backups(files.LOCAL_COPIES):
+        if (data := files.read(path)) and files.sha256(data) == digest:
+            files.replace(files.path(files.LOCAL_CONF), data, None)
+
+
+def is_noted() -> bool:
+    return files.read(files.path(NOTE)) is not None
+
+
+def forget() -> None:
+    with contextlib.suppress(OSError):
+        files.remove(files.path(NOTE))

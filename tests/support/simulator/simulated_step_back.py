@@ -1,0 +1,57 @@
+"""The functions with which simulated nodes test their writes, and leave a membership that they stall."""
+
+import functools
+import json
+
+from pve_corosync.node import files, step_back
+
+#: seconds from the order to stop Corosync on a lossy path until the other nodes have a new membership.
+STOP_S = 8
+
+
+class StepBackFunctions:
+    """A part of ``SimulatedCluster``, which has the attributes."""
+
+    tried_writes = None, frozenset()  # when the last test write ended, and the nodes of its call
+
+    @functools.cached_property
+    def earlier_files(self):
+        """The local files that runs have found, and so would back up."""
+        return set()
+
+    def report_step_back(self, name):
+        if step_back.NOTE not in self.sim.daemons[name].disk:
+            return {}
+        if not self.sim.has_quorum(name):
+            return {"stepped_back": True}
+        self.run_on_node(name, step_back.forget)
+        return {}
+
+    def corosync_try_write(self, name, request):
+        sim, seconds = self.sim, json.loads(bytes.fromhex(request))["seconds"]
+        can_write = sim.has_quorum(name) and sim.write_seconds(name) <= seconds
+        ended, nodes = self.tried_writes
+        if ended != self.clock or name in nodes:  # the nodes of one call wait side by side
+            nodes = frozenset()
+            self.sleep(sim.write_seconds(name) if can_write else seconds)
+        self.tried_writes = self.clock, nodes | {name}
+        if can_write or not sim.daemons[name].runs:
+            return {"can_write": can_write}
+        networks = [sim.nets[row[name]] for row in sim.daemons[name].links.values()]
+        peers = [peer for peer, daemon in sim.daemons.items() if peer != name and not daemon.off]
+        reaches = [peer for peer in peers if any(sim.alive(network, name, peer) for network in networks)]
+        return {"can_write": False, "reaches": reaches, "reaches_arbiter": sim.is_served(name)}
+
+    def corosync_step_back(self, name, request):
+        order, daemon = json.loads(bytes.fromhex(request)), self.sim.daemons[name]
+        if order["action"] == "restore":
+            digests = {files.sha256(text.encode("latin-1")): text for text in self.earlier_files}
+            daemon.local = digests.get(order["digest"], daemon.local)
+            return order
+        if order["action"] == "start":
+            error = self.run_on_node(name, step_back.start_corosync)
+            if daemon.qdevice["enabled"]:
+                self.sim.start_qdevice(name)
+            return error or order
+        self.sleep(STOP_S)
+        return self.run_on_node(name, step_back.stop_corosync) or order

@@ -1,0 +1,70 @@
+"""A node's part in stepping back, with its programs replaced."""
+
+import json
+from unittest import mock
+
+import pytest
+from pve_corosync.node import files, step_back, subprocesses
+
+from tests.support.simulator import simulation
+
+
+@pytest.fixture
+def programs(tmp_path, monkeypatch):
+    """``{command line: exit code or output}``; ``programs[None]`` lists the lines that have run."""
+    answers = {None: []}
+
+    def run(argv, timeout=None, data=None):
+        line = " ".join(map(str, argv))
+        answers[None].append(line)
+        answer = next((answers[key] for key in answers if key and line.startswith(key)), "")
+        answer = answer.pop(0) if isinstance(answer, list) else answer
+        rc, out = (0, answer) if isinstance(answer, str) else (answer, "")
+        return subprocesses.Result(rc=rc, out=out, err="", seconds=0)
+
+    monkeypatch.setattr(files, "root", lambda: str(tmp_path))
+    monkeypatch.setattr(subprocesses, "run", run)
+    monkeypatch.setattr(subprocesses, "run_all", lambda rows, **_: {key: run(rows[key]) for key in rows})
+    (tmp_path / "etc/corosync").mkdir(parents=True)
+    return answers
+
+
+@pytest.mark.parametrize("is_busy", [False, True])
+def test_a_stop_is_noted_until_the_start_and_kills_only_a_busy_daemon(programs, is_busy):
+    programs["systemctl stop"] = [None if is_busy else 0, 0]
+    step_back.stop_corosync()
+    assert ("systemctl kill --signal=KILL corosync.service" in programs[None]) == is_busy
+    assert step_back.is_noted()
+
+    step_back.start_corosync()
+    assert "systemctl start --no-block corosync-qdevice.service" in programs[None]
+    assert not step_back.is_noted()
+
+
+def test_only_the_backup_with_the_digest_is_restored(programs):
+    for data in (b"first", b"second"):
+        files.back_up(files.LOCAL_COPIES, data)
+    files.replace(files.path(files.LOCAL_CONF), b"third")
+    step_back.restore_file(files.sha256(b"unknown"))
+    assert files.read(files.path(files.LOCAL_CONF)) == b"third"
+    step_back.restore_file(files.sha256(b"first"))
+    assert files.read(files.path(files.LOCAL_CONF)) == b"first"
+
+
+@pytest.mark.parametrize("state", ["active", "inactive"])
+def test_a_failed_write_reports_the_peers_of_a_running_daemon_that_does_not_answer(programs, state):
+    sim = simulation.Sim({0: "vrack"}, ("pve1", "pve2", "pve3"))
+    files.replace(files.path(files.LOCAL_CONF), sim.daemons["pve1"].local.encode())
+    links = sim.daemons["pve1"].links[0]
+    programs["systemctl show"] = f"ActiveState={state}\n"
+    programs["corosync-cmapctl"] = None
+    programs["ip "] = json.dumps([])
+    programs["corosync-qdevice-tool"] = "State:\t\tConnected\n"
+    with (
+        mock.patch.object(step_back.cluster_file, "wait_writable", side_effect=files.Failed("late")),
+        mock.patch.object(
+            step_back.ping, "ping_all", return_value={links["pve2"]: True, links["pve3"]: None}
+        ),
+    ):
+        evidence = {"reaches": ["pve2"], "reaches_arbiter": True} if state == "active" else {}
+        assert step_back.try_write(1) == {"can_write": False} | evidence
