@@ -41,6 +41,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import backend
 from pve_corosync.masterless.apply import apply_on_node
+from pve_corosync.masterless.lasting_failover import FailoverKeepingRun
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NameScope, NodeRun
@@ -185,7 +186,7 @@ def plan(
     Show what ``corosync.apply`` would do from this node, or why it is refused. Nothing is changed.
 
     layout
-        The name of a layout. Default: ``corosync:layout`` in the pillar.
+        The name of a layout. Default: as for ``corosync.apply``.
 
     degraded
         Plan this node's share of a failover. Use it if this node has no quorum, or other nodes are cut
@@ -233,9 +234,10 @@ def apply(
     Change the Corosync links to a layout from this node, and return the report. It needs no master.
 
     layout
-        The name of a layout. Default: ``corosync:layout`` in the pillar. With ``degraded``, the default
-        is the layout that ``corosync.status`` names. Without ``layout`` and ``degraded``, a node that has no
-        quorum acts as with ``rejoin=True``.
+        The name of a layout. Default: ``corosync:layout`` in the pillar, or that of a failover while it
+        lasts. If an edit of the pillar must then wait for the failback, the exit code is 1. With
+        ``degraded``, the default is the layout that ``corosync.status`` names. Without ``layout`` and
+        ``degraded``, a node that has no quorum acts as with ``rejoin=True``.
 
     degraded
         Fail over, also without quorum. Run the same command on every node. Each node adds a link to its
@@ -320,7 +322,8 @@ def apply(
         request = replace(request, applies_edits=not degraded and not names, targets=shell.list_ssh_targets())
         on_return = NameScope.NONE if names is False or rejoin else NameScope.ALL
         options.update(rejoin=rejoin, names_on_return=on_return, fails_back=home)
-        return NodeRun(request, local, names=scope, **options)
+        run_type = NodeRun if layout or degraded or home or rejoin else FailoverKeepingRun
+        return run_type(request, local, names=scope, **options)
 
     call = {"layout": layout, "skip": skip or (), "force": force or ()}
     announces = scope is NameScope.ALL and not progress

@@ -93,7 +93,7 @@ def plan(layout: Any = None, degraded: Any = False, skip: Any = None, force: Any
     Show what ``corosync.apply`` would do from a node, over SSH. Nothing is changed.
 
     layout
-        The name of a layout. Default: ``corosync:layout`` in the pillar.
+        The name of a layout. Default: as for ``corosync.apply``.
 
     degraded
         Plan the node's share of a failover. Use it if the node has no quorum, or other nodes are cut off.
@@ -118,8 +118,8 @@ def apply(layout: Any = None, **more: Any) -> dict:
     Change the Corosync links to a layout from a node, over SSH and with the master's pillar.
 
     layout
-        The name of a layout. Default: ``corosync:layout`` in the pillar; with ``degraded``, the layout
-        that ``corosync.status`` names.
+        The name of a layout. Default: ``corosync:layout`` in the pillar, or that of a failover while it
+        lasts. With ``degraded``, the default is the layout that ``corosync.status`` names.
 
     The other arguments, such as ``test``, ``degraded``, ``skip`` and ``force``, are those of the
     execution module: ``salt-call --local sys.doc corosync.apply``.

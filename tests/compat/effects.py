@@ -46,7 +46,7 @@ PROGRAMS = {
         "guide/2/generated",
         "cut private; salt-call --local corosync.apply degraded degraded=True; repair;"
         " salt-call --local corosync.apply degraded=True; salt-call --local corosync.apply degraded=True;"
-        " salt-call --local corosync.apply",
+        " salt-call --local corosync.apply; salt-call --local corosync.failback",
     ),
     "the consoles follow the pillar's layout": (
         "guide/2/generated",

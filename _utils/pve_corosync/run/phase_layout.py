@@ -11,13 +11,13 @@ from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.diagnosis.pillar_edit import find_failover_edit
 from pve_corosync.findings import Finding, found
 from pve_corosync.plan import phases
-from pve_corosync.plan.request import Request
+from pve_corosync.plan.request import Request, RequestT
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.verification.acceptance import check_layout
 
 
-def select_link_layout(request: Request, observed: Cluster) -> tuple[Request, Finding | None]:
+def select_link_layout(request: RequestT, observed: Cluster) -> tuple[RequestT, Finding | None]:
     """Return the request for the layout that highstate enforces, so that the run undoes no failover.
 
     :param request: The request for the pillar's layout.
@@ -36,8 +36,12 @@ def select_link_layout(request: Request, observed: Cluster) -> tuple[Request, Fi
     is_from_home = pin.base and pin.base["layout"] == config.default_layout
     is_home_edited = pin.home not in (None, digest_links(config.get_layout()))
     if (edit and not edit.layout) or (is_home_edited and not is_from_home):
-        words = {"failback": commands.to_layout(config.default_layout, config.default_layout)}
-        return request, found("edit-waits", layout=pin.layout, words=words)
+        home = config.default_layout
+        console = request.console
+        failback = (
+            console.command(commands.call_move(home, home)) if console else commands.to_layout(home, home)
+        )
+        return request, found("edit-waits", layout=pin.layout, words={"failback": failback})
     return request, None
 
 

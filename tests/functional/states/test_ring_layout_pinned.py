@@ -226,9 +226,11 @@ def test_a_planned_failover_lasts_in_spite_of_what_each_highstate_repeats(moved)
 
 
 @pytest.mark.nightly
-def test_a_typed_apply_means_the_pillars_layout(moved):
+def test_a_typed_apply_leaves_the_failover_only_for_a_named_layout(moved):
     with moved.pmxcfs():
         ret = moved.call("corosync.apply")
+        assert (ret["result"], ret["layout"]) == ("already", "degraded")
+        ret = moved.call("corosync.apply", "nominal")
     assert (ret["result"], ret["layout"]) == ("reached", "nominal")
     assert links(moved) == {0: VRACK} and noted(moved.one)["layout"] == "nominal"
 

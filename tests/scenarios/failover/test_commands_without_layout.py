@@ -3,6 +3,8 @@
 import pytest
 from pve_corosync import render
 
+from tests.support.simulator.salt_ssh import type_over_ssh
+
 pytestmark = pytest.mark.slow
 
 
@@ -87,3 +89,39 @@ def test_a_derived_failover_takes_an_edit_unless_that_needs_the_failed_network(d
     report = world.run("corosync.apply")
     assert (report["retcode"], list_errors(report)) == (len(errors), errors)
     assert (network in list_link_networks(world)) == (not errors) and list_name_networks(world) == {"bulk"}
+
+
+def apply_on_a_node(world, way, arguments=""):
+    if way == "salt-ssh":
+        return type_over_ssh(world, f"salt-ssh -L pve1,pve2 corosync.apply {arguments}")[-1]
+    return world.type(f"salt-call --local corosync.apply {arguments}", ["pve1"])[0]
+
+
+@pytest.mark.parametrize("way", ["console", "salt-ssh"])
+@pytest.mark.parametrize("failover", ["salt-run corosync.failover", "salt-call --local corosync.failover"])
+def test_apply_on_a_node_keeps_the_failover_too(design_world, failover, way):
+    world = design_world("guide/2/generated")
+    world.sim.dead = {"private"}
+    world.settle()
+    assert world.type(failover, ["pve1", "pve2"])[-1]["retcode"] == 0
+    world.sim.dead = set()
+    world.settle()
+    world.nodes.sleep(900)
+    links = list_link_networks(world)
+    assert apply_on_a_node(world, way, "test=True")["steps"] == []
+    report = apply_on_a_node(world, way)
+    assert (report["result"], report["layout"], list_link_networks(world)) == ("already", "degraded", links)
+    assert world.highstate("pve1") and list_name_networks(world) == {"public"}
+    assert apply_on_a_node(world, way, "nominal names=True")["retcode"] == 0
+    assert (list_link_networks(world), list_name_networks(world)) == (["private"], {"private"})
+
+
+@pytest.mark.parametrize(("network", "errors"), [("bulk", []), ("lan", ["edit-waits"])])
+def test_apply_on_a_node_takes_an_edit_or_names_its_own_failback(design_world, network, errors):
+    world = design_world("recommended/2/generated")
+    fail_over_and_repair(world, "lan")
+    world.pillar["layouts"]["nominal"]["links"][2] = {"network": network}
+    report = apply_on_a_node(world, "console")
+    assert (report["retcode"], list_errors(report)) == (len(errors), errors)
+    assert (network in list_link_networks(world)) == (not errors) and list_name_networks(world) == {"bulk"}
+    assert not errors or report["findings"][0]["remedy"].endswith("salt-call --local corosync.failback")

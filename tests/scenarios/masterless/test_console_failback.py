@@ -56,7 +56,7 @@ def remove_salt(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "line", ["pve2 corosync.apply nominal names=True", "-L pve1,pve3 corosync.apply"], ids=["one", "two"]
+    "line", ["pve2 corosync.failback", "-L pve1,pve3 corosync.apply nominal"], ids=["one", "two"]
 )
 def test_salt_ssh_returns_the_nodes_that_it_does_not_list(world, line):
     fail_over_and_repair(world)
