@@ -1,5 +1,6 @@
 """What commands cost as their inputs grow: a line for each size, on the simulator and the fakes."""
 
+import base64
 import contextlib
 import json
 import logging
@@ -13,6 +14,7 @@ import pytest
 from pve_corosync.cluster import facts, ha_rules
 from pve_corosync.node import database, files, stalled_transfers, subprocesses
 from pve_corosync.node import facts as own_facts
+from pve_corosync.node import peers as ssh_peers
 from pve_corosync.plan import planner
 from pve_corosync.tools import firewall, firewall_additions, firewall_effect, hosts
 
@@ -178,6 +180,32 @@ def measure_master(count, guests, is_one_cut_off):
     return sum(end - start for start, end in zip(marks[::2], marks[1::2])), size / 1e6
 
 
+def measure_console(count, guests):
+    """Return the CPU seconds in which a console reads the answers of its peers, if HA manages all guests."""
+    names = [f"pve{number}" for number in range(1, count + 1)]
+    services = {f"vm:{100 + n}": {"node": names[n % count], "state": "started"} for n in range(guests)}
+    shared = {
+        "link": "a1ed",
+        "resources": "".join(f"vm: {100 + n}\n\tstate started\n\n" for n in range(guests)),
+        "manager": json.dumps({"master_node": "pve1", "service_status": services}),
+    }
+    answers = {}
+    for name in names[1:]:
+        rows = shared | {
+            "addresses": json.dumps([make_interface(name), *list_guest_interfaces(guests // count)])
+        }
+        encoded = {key: base64.b64encode(rows.get(key, "").encode()).decode() for key, _ in facts.COMMANDS}
+        text = "".join(f"{key} 0 {value}\n" for key, value in encoded.items())
+        answers[name] = subprocesses.Result(0, text, "", 0.0)
+    console = ssh_peers.Peers(dict.fromkeys(answers, ""), {"vrack": dict.fromkeys(answers, "127.0.0.1")})
+    console._known_hosts, console._ask = set(), lambda name, *_more: answers[name]
+    start = time.process_time()
+    read = console.facts({})
+    seconds = time.process_time() - start
+    assert [len(row["ha"]["resources"]) for row in read.values()] == [guests] * (count - 1)
+    return seconds
+
+
 @contextlib.contextmanager
 def open_node():
     """Yield a node of fake programs, with Salt's loader."""
@@ -319,6 +347,7 @@ def measure_large_inputs():
             seconds, size = measure_master(count, guests, is_one_cut_off)
             fault = "one is cut off" if is_one_cut_off else "the network is down"
             yield f"{count} nodes, {guests} guests, {fault}: {seconds:.2f} s, {size:.1f} MB of answers"
+        yield f"{count} nodes, {guests} HA guests, a console's gather: {measure_console(count, guests):.2f} s"
     for count in (10, 10_000):
         yield f"a gather with {count} lines in /etc/hosts: {measure_hosts(count):.2f} s"
         yield f"a move of the names among {count} lines: {measure_move(count):.2f} s"

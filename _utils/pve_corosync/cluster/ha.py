@@ -10,8 +10,9 @@ let go without quorum.
 
 from __future__ import annotations
 
+import functools
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pve_corosync.cluster.networks.quality import list_disturbing_paths
@@ -48,7 +49,8 @@ def disarm_supported(version: str, usage: str = "") -> bool:
     return re.search(r"\bdisarm-ha\b", usage) is not None
 
 
-def resources(text: str) -> dict[str, str]:
+@functools.lru_cache(maxsize=1)  # a console gets this file from every peer
+def resources(text: str) -> Mapping[str, str]:
     """Return the HA resources that are managed: ``{"vm:100": "started"}``, without those in state
     ``ignored``.
 

@@ -12,9 +12,10 @@ HA behaves as follows (pve-ha-manager Manager.pm, LRM.pm, NodeStatus.pm):
 
 from __future__ import annotations
 
+import functools
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from pve_corosync.cluster import ha, response_schemas
@@ -76,6 +77,13 @@ class Services:
 
         :raises ValueError: the manager's status cannot be read.
         """
+        services = cls._parse(tuple(map(texts.get, FILES)))
+        return replace(services, active=abs(now - (services.written or 0)) <= ha.STALE_AFTER)
+
+    @classmethod
+    @functools.lru_cache(maxsize=4)  # a console gets these files from every peer, in every gather
+    def _parse(cls, contents: tuple[str | None, ...]) -> Services:
+        texts = dict(zip(FILES, contents))
         status = response_schemas.shaped(_STATUS, json.loads(texts[MANAGER] or "{}"))
         nodes = status.get("node_status") or {}
         config = parse_sections(texts.get(RESOURCES) or "")
@@ -94,7 +102,7 @@ class Services:
         return cls(
             rows=tuple(sorted(rows, key=lambda service: service.name)),
             disarmed=(status.get("disarm") or {}).get("mode") or "",
-            active=abs(now - (status.get("timestamp") or 0)) <= ha.STALE_AFTER,
+            active=False,
             nodes=nodes,
             in_maintenance=frozenset(
                 name for name, row in requests.items() if (row or {}).get("maintenance")

@@ -10,6 +10,7 @@ from __future__ import annotations
 import functools
 import json
 import random
+import threading
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
@@ -41,6 +42,10 @@ PAUSE_S = 1.0
 #: to a ban: Debian 13's sshd charges 5 s for each refusal (``PerSourcePenalties`` in sshd_config(5)).
 MAX_REFUSALS = 4
 LOGIN_PAUSE_S = 5.0
+
+#: held while a peer's answer is parsed. The parsers keep their results for the files that all nodes share,
+#: and threads that parse side by side would each do that work again.
+_PARSING = threading.Lock()
 
 Answer = TypeVar("Answer")
 
@@ -255,7 +260,8 @@ class Peers:
                 break
             result = self._run_command(name, address, ["sh", "-s"], timeout, node_facts.SCRIPT.encode())
             try:
-                facts = node_facts.parse(result.out, self.minions[name])
+                with _PARSING:
+                    facts = node_facts.parse(result.out, self.minions[name])
             except node_facts.FactsError as exc:
                 reasons.append(f"{address}: {result.complaint if result.rc else exc}")
                 if result.late and result.out:

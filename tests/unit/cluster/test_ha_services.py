@@ -151,3 +151,8 @@ def test_only_strict_rules_for_all_services_keep_ha_off_a_node(files, may_use):
     texts = {f"ha/{name}.cfg": text for name, text in ({"resources": RESOURCES} | files).items()}
     texts[ha_services.MANAGER] = json.dumps({"service_status": files.get("status", {})})
     assert ha_services.may_use_node(texts, "pve3") is may_use
+
+
+def test_the_same_files_are_parsed_once_but_judged_by_each_readers_clock():
+    fresh, stale = services(GOING_BACK), services(GOING_BACK, now=1000)
+    assert fresh.rows is stale.rows and (fresh.active, stale.active) == (True, False)
