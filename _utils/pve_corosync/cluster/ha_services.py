@@ -207,6 +207,27 @@ class Services:
         return ""
 
 
+def find_missing_replicas(texts: Mapping[str, str | None], node: str) -> dict[str, list[str]]:
+    """Return ``{service: nodes}`` on which HA may recover a node's replicated guest without an enabled job.
+
+    :param texts: the contents of :data:`FILES`, and of ``replication.cfg``.
+    :raises ValueError: the manager's status cannot be read.
+    """
+    services, affinities = Services.read(texts, 0), parse_affinities(texts)
+    covered: dict[str, set[str | None]] = {}
+    for header, job in parse_sections(texts.get("replication.cfg") or "").items():
+        ends = covered.setdefault(header.partition(":")[2].partition("-")[0], {node})
+        if job.get("disable", "0") == "0":
+            ends.update((job.get("target"), job.get("source")))
+    missing = {}
+    for row in services.rows:
+        ends = covered.get(row.name.partition(":")[2], set())
+        if ends and row.node == node and row.name in affinities:
+            others = [name for name, state in services.nodes.items() if name not in ends and state != "gone"]
+            missing[row.name] = sorted(filter(affinities[row.name].may_use, others))
+    return {name: nodes for name, nodes in missing.items() if nodes}
+
+
 def may_use_node(texts: Mapping[str, str | None], node: str) -> bool:
     """Return whether HA has a service on a node, or may move one there.
 

@@ -13,6 +13,7 @@ from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.startup_settings import list_enabled_options
 from pve_corosync.diagnosis.link_bonds import check_bonds
 from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
 from pve_corosync.plan.protection import find_free_number, list_second_links
 from pve_corosync.rules.networks import put_load_first
 from pve_corosync.tools.package_versions import OLD_FILE_FIX, is_older
@@ -37,13 +38,14 @@ FAULTS = {
 
 
 def list_recommendations(cluster: Cluster, coming: dict[str, Any]) -> list[Finding]:
-    """Return the recommendations for a healthy cluster, as findings of severity ``info``.
+    """Return the recommendations for a healthy cluster, as findings that do not fail status.
 
     :param coming: The prediction of the next outage, from ``next_outage.build_report``.
     """
     findings = [
         *_check_packages(cluster),
         *_check_arbiter(cluster),
+        *_check_replicas(cluster),
         *_check_second_link(cluster),
         *check_bonds(cluster),
         *_check_link_quality(cluster),
@@ -76,6 +78,14 @@ def _check_arbiter(cluster: Cluster) -> Iterator[Finding]:
         return
     if len(votes) == 2 and votes[0] == votes[1]:
         yield found("arbiter-none")
+
+
+def _check_replicas(cluster: Cluster) -> Iterator[Finding]:
+    """Warn of guests that HA may recover without a current replica. The text names only three of them."""
+    reports = [node.exit.get("without_replica") or {} for node in cluster.members.values()]
+    if rows := sorted(row for report in reports for row in report.items()):
+        some = [format_message("service-on", service=name, nodes=nodes) for name, nodes in rows[:3]]
+        yield found("ha-replica-missing", services=dict(rows), words={"some": some, "count": len(rows)})
 
 
 def _check_second_link(cluster: Cluster) -> Iterator[Finding]:

@@ -39,9 +39,11 @@ guest-disks-missing/storage-replica | guest {guest} has disks on {unreadable:and
 guest-disks-unknown | it is not known whether the guests of {node} have their disks: {why}
     -> on {node}: pvesm status
 guest-disks-receiving | {node} has {guests:guest|guests} {guests:and}, and still waits for the rest of a replication into {guests:its|their} disks. When that connection ends, Proxmox VE rolls the disks back, even while they are in use
-disk-half-written | VM {guest} is down, although Proxmox VE shows it as running: its migration to {node} was cut off, and left {volumes:and} half written. Do not end its QEMU, or HA boots that. An armed watch keeps its replication disabled until the watch or this command ends the QEMU. First roll back to the last replication
+disk-half-written | VM {guest} is down, although Proxmox VE shows it as running: its migration to {node} was cut off, and left {volumes:and} half written. Do not end its QEMU, or HA boots that. Roll back to the last replication now, before a replication overwrites the intact disk on its old node
 disk-half-written/no-snapshot | VM {guest} is down, although Proxmox VE shows it as running: its migration to {node} was cut off, and may have left {volumes:and} half written. No snapshot from before the migration was found. Do not end its QEMU, or HA boots that
-    -> return the VM to its old node, or restore a backup under a new VMID; see "A half-written disk" in guests.md in the manual
+    -> on {node}, stop its replication: salt-call --local pvesr.end_stalled. Then return the VM to its old node, or restore a backup under a new VMID; see "A half-written disk" in guests.md in the manual
+disk-half-written/booted | VM {guest} may be using a disk that its cut-off migration to {node} left half written. Its replication ({jobs:and}) stays disabled, so that its old node keeps the intact disk
+    -> return the VM to its old node, unless you have repaired the disk; see "A half-written disk" in guests.md in the manual. Then, on any node: {enable}
 disk-move-failed | after a failed move of {drive}, VM {guest} on {node} writes to {path}, but its configuration names {volume}. If the VM stops or migrates, it loses all that it has written since. Move the disk again now, to a third STORAGE
 disk-move-failed/unknown | a disk move of VM {guest} on {node} has failed, and it is not known whether the VM still writes to the volumes in its configuration: {error}
     -> do not stop or migrate the VM; fix that, and run {salt-run:corosync.status}

@@ -1,6 +1,9 @@
 """Messages about HA's manager, and about guests and HA during a reboot."""
 
 TEXT = """
+ha-replica-missing | if their node fails, HA may start guests where their replica is missing or not kept up to date: {some:and} ({count} in all)
+    -> for each guest, add or enable a replication job to those nodes, or keep it away from them with a strict HA rule
+service-on | {service} on {nodes:or}
 ha-manager-stuck | HA has no working manager (the last was on {node}), so it cannot start, move or recover guests
     -> if HA's services were stopped on purpose, start them on every node: systemctl start pve-ha-lrm; then on every node: systemctl start pve-ha-crm. Otherwise, on {place}: journalctl -u pve-ha-crm -n 20. If it says that a guest's configuration file does not exist, move the file back there
 reboot-unread/watchdog | not known whether HA is armed on {members:and}, and resets {members:it|them} without quorum

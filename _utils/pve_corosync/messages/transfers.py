@@ -11,6 +11,8 @@ checks/orphaned | the cluster works, but the import of an ended migration endang
 end-stalled/imports | ended the orphaned {volumes:import|imports} of {volumes}
 volume-partial | {volume} on {node} is an incomplete copy, from a migration that was cut off
     -> to remove it, on {node}: pvesm free {volume}
+volume-partial/replica | a failed migration of VM {guest} from {node} may have left its replica half written, and HA would boot that if {node} died
+    -> the next replication repairs it; to start that now: {salt-run:corosync.replicate}
 watch-import | {what}
 watch-import-ended | {node} has ended the orphaned import of {volume}, which could have rolled back or destroyed a disk of guest {guest}
     -> no action needed; {salt-run:corosync.status} names a half-written volume, if one is left

@@ -35,6 +35,7 @@ from pve_corosync.node import (
     partial_volumes,
     pong_sample,
     processes,
+    replica_guard,
     runs,
     sent_files,
     step_back,
@@ -152,6 +153,10 @@ def gather_facts(
     table = processes.ProcessTable()
     if running := transfers.find_transfers(table):
         report["transfers"] = [*running.values()]
+    if abandoned := replica_guard.list_abandoned_jobs(running.values()):
+        report["abandoned_jobs"] = abandoned
+    if spoiled := replica_guard.list_spoiled_guests():
+        report["spoiled_replicas"] = spoiled
     if suspects := moved_disks.list_suspects(table):
         report["failed_moves"] = suspects
     if partial := partial_volumes.list_volumes():

@@ -15,6 +15,9 @@ def check_guest_tasks(cluster: Cluster) -> list[Finding]:
     findings = []
     for name, node in cluster.members.items():
         findings += [found("volume-partial", node=name, volume=volume) for volume in node.partial_volumes]
+        findings += [
+            found("volume-partial", "replica", node=name, guest=vmid) for vmid in node.spoiled_replicas
+        ]
         leftovers = node.interrupted_guests
         for guest, program in (leftovers.get("locked") or {}).items():
             if not _may_be_migrating(cluster, guest):

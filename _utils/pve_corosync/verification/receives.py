@@ -48,6 +48,9 @@ def check_receives(cluster: Cluster, console: commands.Console | None = None) ->
                 if is_incoming_vm(stall):
                     case = "vm-here" if stall["peer"] == name else "vm"
                 findings.append(found("import-orphaned", case, command=command, **data))
+        for guest, jobs in node.abandoned_jobs.items():
+            words = {"enable": " && ".join(shlex.join(["pvesr", "enable", job]) for job in jobs)}
+            findings.append(found(HALF_WRITTEN, "booted", node=name, guest=guest, jobs=jobs, words=words))
         findings += check_moved_disks(cluster, name, console)
     return findings
 
@@ -59,9 +62,10 @@ def _report_half_written(
     data: dict[str, Any] = {"node": node, "guest": stall["guest"], "volumes": [*disks]}
     if not all(disks.values()):
         return found(HALF_WRITTEN, "no-snapshot", **data)
-    rollbacks = _format_shell([["zfs", "rollback", "-r", snapshot] for snapshot in disks.values()])
-    calls = [_format_call(cluster, node, call, console) for call in (rollbacks, "pvesr.end_stalled")]
-    return found(HALF_WRITTEN, command=" && ".join(calls), **data)
+    command = _format_call(
+        cluster, node, f"pvesr.end_stalled roll_back={shlex.quote(stall['guest'])}", console
+    )
+    return found(HALF_WRITTEN, command=command, **data)
 
 
 def check_moved_disks(cluster: Cluster, node: str, console: commands.Console | None = None) -> list[Finding]:

@@ -6,7 +6,8 @@ VM from starting. The nodes decide which imports are orphans (``node.stalled_tra
 has them ended without any cleanup. This does not count as a failover.
 
 The watch cannot repair a half-written disk, or one that a failed move has left on the wrong volume. It mails
-those.
+those. Even if it is not armed, it has the nodes guard the intact copy of a half-written disk
+(``node.replica_guard``), because that loss could not be undone.
 
 The imports are ended only after the watch's check of the cluster has released the watch's lock. To tell
 whether an import is an orphan, a node may have to wait for a peer that is offline, and that must not delay
@@ -56,6 +57,9 @@ def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore,
         return {}
     is_armed = policy.failover is not None and time.time() >= store.load().paused_until
     ended, left = _end_imports(managed, [*filter(_has_import, nodes)], is_armed)
+    held = [node.name for node in left if any(stall.get("half_written") for stall in node.stalls)]
+    if unguarded := [node.name for node in nodes if node.name in held or node.spoiled_replicas]:
+        managed.call_nodes(unguarded, "pvesr.guard_replicas", {}, WAIT_S)
     for item in ended:
         store.fire(item["code"], Decision("nothing", item).to_dict())
     mails.queue_ended_vms(store, ended)
@@ -73,8 +77,12 @@ def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore,
 
 
 def list_importing_nodes(observed: Cluster) -> list[Node]:
-    """Return the nodes that have an import, or a VM whose disk move has failed."""
-    return [node for node in observed.answered.values() if _has_import(node) or node.failed_moves]
+    """Return the nodes that have an import, or a VM whose disks a failed move or migration endangers."""
+    return [
+        node
+        for node in observed.answered.values()
+        if _has_import(node) or node.failed_moves or node.abandoned_jobs or node.spoiled_replicas
+    ]
 
 
 def _has_import(node: Node) -> bool:

@@ -11,6 +11,7 @@ pytestmark = pytest.mark.slow
 
 SNAPSHOT = "tank/data/vm-100-disk-0@__replicate_100-0_1798673912__"
 MOVED = {"drive": "scsi0", "volume": VOLUME, "path": "/mnt/bulk/images/100/vm-100-disk-0.raw"}
+GUARD = "pvesr.guard_replicas"
 CONSOLE_STATUS = "salt-call --local corosync.status"
 
 
@@ -52,16 +53,43 @@ def test_a_half_written_replica_is_mailed_once_and_rolled_back_before_its_qemu_i
     report = world.run("corosync.status")
     command = report["verdict"]["command"]
     assert report["retcode"] == 1 and select(report, "disk-half-written")["command"] == command
-    salt = ["salt", "pve1.site.example"]
-    rollback = [*salt, "cmd.run", f"zfs rollback -r {SNAPSHOT}"]
-    assert shlex.split(command) == [*rollback, "&&", *salt, "pvesr.end_stalled"]
+    assert shlex.split(command) == ["salt", "pve1.site.example", "pvesr.end_stalled", "roll_back=100"]
     assert [command in body for body in watch(world)] == [True] and node.imports
     assert world.run("corosync.verify")["retcode"] == 1
 
-    del node.stall["half_written"]
-    world.type(command.partition(" && ")[2])
+    world.type(command)
 
     assert world.run("corosync.status")["retcode"] == 0
+
+
+def test_a_watch_that_is_not_armed_still_keeps_a_half_written_disk_from_being_replicated(world):
+    world.pillar["watch"] = {}
+    node = cut_mirror(world, SNAPSHOT)
+    watch(world, 1)
+    assert GUARD in world.called and node.imports
+
+
+def report_on_pve1(world, **more):
+    facts = world.sim.facts
+    world.sim.facts = lambda name, group: facts(name, group) | (more if name == "pve1" else {})
+    return more
+
+
+def test_jobs_that_stay_disabled_after_their_qemu_has_gone_fail_status_and_are_mailed_once(world):
+    facts = report_on_pve1(world, abandoned_jobs={"100": ["100-0"]})
+    report = world.run("corosync.status")
+    assert report["retcode"] == 1 and "pvesr enable 100-0" in select(report, "disk-half-written")["remedy"]
+    assert ["pvesr enable 100-0" in body for body in watch(world)] == [True]
+    facts.clear()
+    assert world.run("corosync.status")["retcode"] == 0
+
+
+def test_status_names_the_replica_of_a_failed_migration_and_the_watch_has_it_renewed(world):
+    report_on_pve1(world, spoiled_replicas=["100"])
+    world.nodes.pvesr_guard_replicas = lambda name: None
+    report = world.run("corosync.status")
+    assert report["retcode"] == 0 and select(report, "volume-partial")["data"]["guest"] == "100"
+    assert not watch(world, 1) and GUARD in world.called
 
 
 def test_a_half_written_disk_without_a_snapshot_gets_no_command(world):

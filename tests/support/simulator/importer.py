@@ -23,7 +23,8 @@ class Importer:
         nodes.pvesr_stalled = self.list_orphans
         nodes.pvesr_end_orphans = self.end_orphans
         nodes.pvesr_end_receives = lambda name, guests: self.end_orphans(name)
-        nodes.pvesr_end_stalled = lambda name, nodes=None: self.end_orphans(name)
+        nodes.pvesr_end_stalled = self.end_stalled
+        nodes.pvesr_guard_replicas = lambda name: None
 
     def report_facts(self, name):
         return {"transfers": self.imports} | self.more_facts if name == "pve1" and self.imports else {}
@@ -38,6 +39,11 @@ class Importer:
         if ended and not test:
             self.imports = []
         return {"ended": ended, "left": []}
+
+    def end_stalled(self, name, nodes=None, roll_back=None):
+        if roll_back:
+            del self.stall["half_written"]
+        return self.end_orphans(name)
 
     def recover_guest(self):
         """Make it a replication into a guest that HA has recovered onto the node."""

@@ -1,7 +1,10 @@
 """The recommendations that status gives a healthy cluster, and when there is none."""
 
+import json
+
 import pytest
 from pve_corosync import render
+from pve_corosync.cluster import ha_services
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice
@@ -60,6 +63,37 @@ def test_a_well_protected_cluster_gets_no_recommendation():
     report, found = recommend(*careful())
     assert (report["verdict"]["kind"], report["retcode"], found) == ("healthy", 0, {})
     assert [line for line in render.format_report({"do": "status"} | report) if "INFO" in line] == []
+
+
+JOB = "local: 100-0\n\ttarget pve2\n\tsource pve1\n"
+STRICT = "node-affinity: home\n\tresources vm:100\n\tnodes pve1,pve2\n\tstrict 1\n"
+
+
+@pytest.mark.parametrize(
+    ("jobs", "rules", "nodes"),
+    [
+        (JOB, "", ["pve3"]),
+        (JOB, STRICT, []),
+        (JOB + "\tdisable\n", STRICT, ["pve2"]),
+        (JOB + "\nlocal: 100-1\n\ttarget pve3\n", "", []),
+        ("local: 100-0\n\ttarget pve1\n\tsource pve2\n", STRICT, []),  # not reversed yet after a recovery
+        (JOB.replace("100", "1000"), "", []),
+    ],
+)
+def test_status_warns_where_ha_may_start_a_guest_without_a_current_replica(jobs, rules, nodes):
+    manager = {
+        "node_status": {"pve1": "online", "pve2": "online", "pve3": "unknown", "pve4": "gone"},
+        "service_status": {"vm:100": {"state": "started", "node": "pve1"}},
+    }
+    texts = {"ha/resources.cfg": "vm: 100\n", "ha/rules.cfg": rules, "replication.cfg": jobs}
+    texts[ha_services.MANAGER] = json.dumps(manager)
+    cluster = as_cluster(observed()).toward(load_config(pillar()).get_layout())
+    for node in [*cluster.answered.values()]:
+        missing = ha_services.find_missing_replicas(texts, node.name)
+        cluster = cluster.with_nodes(node.with_facts(exit={"without_replica": missing}))
+    found = status.list_recommendations(cluster, {})
+    named = [item["data"]["services"] for item in found if item["code"] == "ha-replica-missing"]
+    assert named == [{"vm:100": nodes}] * bool(nodes)
 
 
 def test_the_guides_cluster_gets_recommendations_and_stays_healthy():
