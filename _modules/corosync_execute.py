@@ -77,7 +77,7 @@ def stage(
         ``_arm_back``. Another run's rollback is cancelled either way.
     :param rehearsal: ``{node: address}`` of all nodes. If given, the function only checks the steps, and
         connects to each peer over SSH as replication would. Nothing is stored or locked. ``ssh`` in the
-        result is ``{peer: error or ""}``.
+        result is ``{peer: error or ""}``, and ``no_forwarding`` lists the peers that forbid forwarding.
 
     The function also tests the disks that the steps write to. The local corosync.conf must be a version that
     the plan has seen (the digests in the steps' ``starts_from``). No configuration is changed.
@@ -89,21 +89,25 @@ def stage(
     """
     if rehearsal is not None:
         checks = staging.check_steps(steps)
-        return {"ok": all(check["ok"] for check in checks), "checks": checks, "ssh": _test_ssh(rehearsal)}
+        return {"ok": all(check["ok"] for check in checks), "checks": checks} | _test_ssh(rehearsal)
     ok, checks = staging.stage_run(txn, steps, by, ttl, takes_over)
     return {"ok": ok, "checks": checks, "back": _replace_rollback(txn, back) if ok else ""}
 
 
-def _test_ssh(addresses: dict[str, str]) -> dict[str, str]:
-    """Return the error of PVE's SSH connection to each peer's address, or "" if it works."""
+def _test_ssh(addresses: dict[str, str]) -> dict:
+    """Try PVE's SSH connection to each peer's address; return the keys ``ssh`` and ``no_forwarding``."""
     local_name = files.host()
     probes = {
-        peer: lambda peer=peer, address=address: __salt__["pvesr.probe"](peer, address)["error"]
+        peer: lambda peer=peer, address=address: __salt__["pvesr.probe"](peer, address)
         for peer, address in sorted(addresses.items())
         if peer != local_name
     }
     answers, problems = shell.together(probes)
-    return answers | problems
+    rows = {peer: row for peer, row in answers.items() if peer not in problems}
+    return {
+        "ssh": {peer: row["error"] for peer, row in rows.items()} | problems,
+        "no_forwarding": [peer for peer, row in rows.items() if row["forwards"] is False],
+    }
 
 
 @public

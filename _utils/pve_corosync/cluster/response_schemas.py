@@ -312,7 +312,7 @@ EXIT = {
     "without_replica": {text: TEXTS},
     "joined": number,
     "last_tries": {text: {text: number}},
-    "ssh": {text: maybe({"ok!": flag, "error": text, "connection": {"to": text}})},
+    "ssh": {text: maybe({"ok!": flag, "forwards": maybe(flag), "error": text, "connection": {"to": text}})},
     "web": HANDSHAKES,
     "ha": {
         "facts!": {
@@ -433,6 +433,7 @@ STAGED = {
     "checks": [{"ok!": flag, "text code": text}],
     "back": text,
     "ssh": {text: text},
+    "no_forwarding": TEXTS,
 }
 #: what a step of a plan does.
 ACTS = ("local", "publish", "cluster", "restart")

@@ -30,6 +30,7 @@ from pve_corosync.pillar.last_good import restore_validation_errors
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.rules import all_rules
+from pve_corosync.verification.forwarding import check_forwarding
 from pve_corosync.verification.guest_disks import check_guest_disks
 from pve_corosync.verification.ha_release import check_ha_released
 from pve_corosync.verification.receives import check_receives
@@ -117,6 +118,7 @@ def compare_layouts(
     findings = [*all_rules.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
     findings += check_services(cluster.toward(reference, skip))
     findings += check_stalls(cluster.toward(reference, skip))
+    findings += check_forwarding(cluster.toward(reference, skip))
     findings += check_web_port(cluster.toward(reference, skip))
     return position.active, findings + check_open_subnets(cluster, position.layouts, wanted)
 

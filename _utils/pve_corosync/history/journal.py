@@ -40,6 +40,8 @@ MEMBER_OPERATIONS = ("rebuild", "remove", "reboot", "recover")
 LINK_TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS_PHASE, "reached"): True}
 #: the code of a failed login in a rehearsal, or before a planned move of the node names.
 SSH_REFUSED = "ssh-refused"
+#: the codes of all that such a test can find on the network of the names: SSH, its forwarding, and port 8006.
+NAME_FAULTS = (SSH_REFUSED, "forwarding-refused", "web-unreachable")
 #: the names in a run's journal of the exit checklist's checks of SSH and of the links.
 SSH_ITEM, LINKS_ITEM = "PVE's ssh", "links connected"
 #: the journal event of a rehearsal whose layout is already active. Such a rehearsal does not prove that a
@@ -341,10 +343,13 @@ def _summarize_phase(lines: list[dict]) -> dict:
 def _read_ssh_test(row: dict, checks: dict[str, ChecklistItem], problems: list[Finding]) -> str | None:
     """Return why SSH has failed in a phase; "" if it has passed, and None if the phase shows neither.
 
-    A failed check says nothing about SSH if a node or a link was down as well.
+    Forwarding and port 8006 count as part of that test. A failed check says nothing about SSH if a node or a
+    link was down as well. Nor does a checklist's warning show whether the move has caused its fault.
     """
-    if refusals := [item["text"] for item in problems if item["code"] == SSH_REFUSED]:
+    if refusals := [item["text"] for item in problems if item["code"] in NAME_FAULTS]:
         return refusals[0]
     if SSH_ITEM in checks and checks[LINKS_ITEM]["ok"]:
-        return "" if checks[SSH_ITEM]["ok"] else format_message("item-seen", **checks[SSH_ITEM])
+        if not checks[SSH_ITEM]["ok"]:
+            return format_message("item-seen", **checks[SSH_ITEM])
+        return "" if {*row["codes"]}.isdisjoint(NAME_FAULTS) else None
     return "" if (row["phase"], row["result"]) == ("probe", "done") else None

@@ -95,7 +95,7 @@ nobody | no node
 ha-stays | HA stays on
 ssh-refused/given-up | a login on {network} has failed in an earlier highstate. Highstate does not try again, because each refused login can earn a ban
     -> on the master: {command}. It moves the names if SSH is mended, and otherwise names the cause
-ssh-force | {remedy}. To move the names anyway, add {add:force=ssh-refused}
+ssh-force | {remedy}. To move the names anyway, add {add:force={code}}
 item-seen | {item} ({seen})
 
 # services

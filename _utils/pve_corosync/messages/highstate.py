@@ -5,7 +5,7 @@ TEXT = """
 auto-failback/until | The pillar has failback: auto. Highstate fails back after the planned end.
 auto-failback/announced | This is announced work, so failback: auto does not end it. Fail back when the work is done.
 auto-failback/given-up | The automatic failback was refused, because SSH failed on {networks:and}. Highstate does not try it again, since each try can earn a ban. When SSH is mended: {salt-run:corosync.failback}
-failback/ssh | Note: the last test of SSH on {network} failed {ago} ago. Before you fail back, test it again: {salt-run:corosync.probe {layout}}
+failback/ssh | Note: the last test of SSH and port 8006 on {network} failed {ago} ago. Before you fail back, test it again: {salt-run:corosync.probe {layout}}
 auto-failback/due | The pillar has failback: auto, so the next highstate fails back.
 auto-failback/soon | The pillar has failback: auto, so the first highstate that finds {networks:and} stable fails back.
 auto-failback/after | Highstate fails back once it has seen {networks:and} stable for {time} ({rule}).

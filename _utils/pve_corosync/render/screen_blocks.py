@@ -25,7 +25,7 @@ Block = list[str]
 #: and adds a command.
 COVERED_BY_VERDICT = ("no-quorum", "cluster-split", "redundancy-lost", "quorate-halves", *VERDICTS)
 #: the codes of the warnings that say why a check has failed. A screen with only the errors shows them too.
-CAUSES = ("ssh-refused", "web-unreachable")
+CAUSES = ("ssh-refused", "forwarding-refused", "web-unreachable")
 
 
 def format_verdict(verdict: BaseVerdict) -> Block:

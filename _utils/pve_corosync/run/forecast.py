@@ -8,7 +8,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.shared_link import is_replication_held
 from pve_corosync.cluster.sync_state import list_outdated
 from pve_corosync.findings import Finding, errors, found, ordered, refusal
-from pve_corosync.history.journal import SSH_REFUSED
+from pve_corosync.history.journal import NAME_FAULTS
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
@@ -60,7 +60,7 @@ def preview_failover(request: Request, backend: MasterBackend) -> Report:
     if phases.PHASES["move_primary"] in later:
         report["findings"] = ordered([*report["findings"], *findings])
         if errors(findings):
-            is_before_links = errors(findings)[0]["code"] == SSH_REFUSED
+            is_before_links = errors(findings)[0]["code"] in NAME_FAULTS
             summary = refusal(findings) if is_before_links else format_message("forecast/refused")
             report |= {"result": "refused", "retcode": exit_codes.FAILED, "summary": summary, "next": []}
     return report | {"changes": report.get("changes", {}) | {"later": later}}

@@ -1,4 +1,4 @@
-"""The test of SSH before a planned move of the node names.
+"""The test of SSH, its forwarding and port 8006 before a planned move of the node names.
 
 Migration and replication log in at the address of a node's name. The nodes' own guard of a move only pings,
 so it cannot see that sshd refuses root on the new network.
@@ -9,18 +9,19 @@ from __future__ import annotations
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.name_move import leaves_failed_network, list_failed_targets
 from pve_corosync.cluster.networks.reach import view_networks
-from pve_corosync.findings import Finding
+from pve_corosync.findings import Finding, errors
 from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.run.name_users import check_name_users
 from pve_corosync.run.run import Run
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 from pve_corosync.tools.ssh import is_refusal
-from pve_corosync.verification.ssh_refusal import describe_refusal
+from pve_corosync.verification.ssh_refusal import describe_refusal, lacks_our_rule
 
 
 def check_logins(run: Run, observed: Cluster) -> list[Finding]:
-    """Return an error for each node that others reach by SSH now, but not at its name's new address.
+    """Return an error for each thing that works at the names' present addresses, but not at their new ones.
 
     Each login is tried once, because a refusal can earn a ban. A node that reports nothing refuses no move.
 
@@ -30,24 +31,42 @@ def check_logins(run: Run, observed: Cluster) -> list[Finding]:
         return []
     cluster = run.request.view(observed)
     addresses = phases.wanted_primary(run.request.layout)
-    logins = _log_in(run, {name: addresses[name] for name in _list_movers(cluster)})
+    movers = _list_movers(cluster)
+    staged = _log_in(run, {name: addresses[name] for name in movers})
+    findings = _check_ssh(run, cluster, _list_logins(staged))
+    # A console tests these only from its own node, so it must not stop a move that another one has begun.
+    if not run.request.console or len(movers) == len(cluster.members):
+        findings += [item for item in check_name_users(run, cluster, staged) if item["severity"] == "error"]
+    for item in findings:
+        item["forceable"] = True
+        item["remedy"] = format_message("ssh-force", remedy=item["remedy"], code=item["code"])
+    return errors(findings, run.request.force)
+
+
+def _check_ssh(run: Run, cluster: Cluster, logins: dict[tuple[str, str], str]) -> list[Finding]:
+    """Return an error for each node at which a login has failed that works at its name's present address."""
+    addresses = phases.wanted_primary(run.request.layout)
     failed = {pair: error for pair, error in logins.items() if error}
-    if failed and _opens_firewall(run):
-        # The firewall may be why a port is closed, but only sshd refuses a login.
-        failed = {pair: error for pair, error in failed.items() if is_refusal(error)}
+    # Proxmox VE's firewall can close the port only where it lacks our rule, and only sshd refuses a login.
+    filtered = [
+        (source, target)
+        for (source, target), error in failed.items()
+        if not is_refusal(error) and lacks_our_rule(cluster.node(target), addresses[source])
+    ]
+    if filtered and _opens_firewall(run):
+        failed = {pair: error for pair, error in failed.items() if pair not in filtered}
     if not failed:
         return []
-    current = _log_in(run, {target: cluster.node(target).published[target] for _source, target in failed})
+    present = {target: cluster.node(target).published[target] for _source, target in failed}
+    current = _list_logins(_log_in(run, present))
     lost: dict[str, dict[str, str]] = {}
     for (source, target), error in sorted(failed.items()):
         if current.get((source, target)) == "":
             lost.setdefault(target, {})[source] = error
     findings = []
-    for target, errors in sorted(lost.items()):
-        ports = ask_ssh_ports(run, next(iter(errors)), target, addresses[target])
-        item = describe_refusal(cluster, target, addresses, errors, ports)
-        remedy = format_message("ssh-force", remedy=item["remedy"])
-        findings.append(item | {"forceable": True, "remedy": remedy})
+    for target, by_source in sorted(lost.items()):
+        ports = ask_ssh_ports(run, next(iter(by_source)), target, addresses[target])
+        findings.append(describe_refusal(cluster, target, addresses, by_source, ports))
     return findings
 
 
@@ -73,11 +92,16 @@ def _is_planned_move(cluster: Cluster) -> bool:
     return not (leaves_failed_network(cluster) or list_failed_targets(cluster))
 
 
-def _log_in(run: Run, addresses: dict[str, str]) -> dict[tuple[str, str], str]:
-    """Have the nodes log in to ``{target: address}``; return ``{(source, target): error or ""}``."""
+def _log_in(run: Run, addresses: dict[str, str]) -> dict[str, dict]:
+    """Have the nodes log in to ``{target: address}``; return ``{node: its result of corosync.stage}``."""
+    return run.stage([], run.request.nodes, rehearsal=addresses)[0]
+
+
+def _list_logins(staged: dict[str, dict]) -> dict[tuple[str, str], str]:
+    """Return ``{(source, target): error or ""}``."""
     logins = {}
-    for source, staged in run.stage([], run.request.nodes, rehearsal=addresses)[0].items():
-        for target, error in (staged.get("ssh") or {}).items():
+    for source, row in staged.items():
+        for target, error in (row.get("ssh") or {}).items():
             logins[source, target] = error
     return logins
 

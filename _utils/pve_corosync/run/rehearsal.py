@@ -7,7 +7,6 @@ from typing import Any, TypeVar
 from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks.reach import view_networks
-from pve_corosync.cluster.response_schemas import HANDSHAKES, checked
 from pve_corosync.diagnosis import next_outage, verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.findings import Finding, errors, found
@@ -21,17 +20,15 @@ from pve_corosync.report import Report, Tested
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.closed_substitute import suggest_edit
+from pve_corosync.run.name_users import check_name_users
 from pve_corosync.run.phase import Phase, phase
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, judge_stability, measure
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 from pve_corosync.run.survey import complete_facts
 from pve_corosync.verification.ssh_refusal import can_earn_ban, describe_refusal
-from pve_corosync.verification.web_port import check_handshakes
 
 Row = TypeVar("Row")
-#: seconds to wait for a node's test of port 8006.
-WEB_WAIT_S = 15.0
 
 
 @phase
@@ -40,8 +37,8 @@ def probe(
 ) -> Result:
     """Test whether a change to the request's layout would work, without making the change.
 
-    This tests the ports of the links that the layout or its steps add, the corosync.conf of each step, SSH
-    and port 8006 over the layout's primary network, and whether pmxcfs takes a new address.
+    This tests the ports of the links that the layout or its steps add, the corosync.conf of each step, SSH,
+    its forwarding and port 8006 over the layout's primary network, and whether pmxcfs takes a new address.
 
     :param needs_failover: Whether the caller rehearses the cluster's failovers. If the layout is active and
         has no link to test, the probe then fails unless the cluster would survive the loss of any one
@@ -248,14 +245,6 @@ def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged:
     return problems
 
 
-def _check_web_port(run: Phase, observed: Cluster, addresses: dict[str, str], staged: dict) -> list[Finding]:
-    """Test port 8006 between the nodes, and return the warning on it. The arguments are as for SSH."""
-    answers = run.ask([*staged], "pve_certs.try_web_port", {"primary": addresses}, WEB_WAIT_S)[0]
-    handshakes = {node: checked(answer, HANDSHAKES)[0] or {} for node, answer in answers.items()}
-    logins = {node: row.get("ssh") or {} for node, row in staged.items()}
-    return check_handshakes(run.request.view(observed), handshakes, logins)
-
-
 def _check_publication(run: Phase, nodes: list[str]) -> list[Finding]:
     """Return a warning on each node whose running pmxcfs may not take a new address."""
     answers, failures = run.ask(nodes, "pve_node.rehearse_address")
@@ -272,7 +261,8 @@ def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     run.backend.report_progress(format_message("rehearse"))
     staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
     problems += _check_ssh(run, observed, addresses, staged)
-    run.add_findings(*_check_web_port(run, observed, addresses, staged), *_check_publication(run, [*staged]))
+    problems += check_name_users(run, run.request.view(observed), staged)
+    run.add_findings(*_check_publication(run, [*staged]))
     if run.add_problems(problems):
         return run.ends("failed", errors(problems, run.request.force)[0]["text"])
     outlook = verdict.of_request(run.request, observed).get("next") or {}

@@ -10,6 +10,7 @@ from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import votes
 from pve_corosync.rules.packet_size import PacketSize, check_packet_size
 from pve_corosync.verification import checklist
+from pve_corosync.verification.forwarding import check_forwarding
 from pve_corosync.verification.guest_disks import check_guest_disks
 from pve_corosync.verification.receives import check_receives
 from pve_corosync.verification.services import check_services
@@ -29,7 +30,7 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
     that follow the link change must not be held up by an arbiter, or by a node without ``/etc/pve``.
 
     With ``full``, the warnings also cover imports that endanger disks, missing disks, stopped services,
-    hanging transfers, failed logins and a closed port 8006.
+    hanging transfers, failed logins, forbidden forwarding and a closed port 8006.
 
     :param cluster: The cluster, viewed against the layout to check.
     :param full: Whether to include the items of the phases after the links; see ``checklist.attach``. Only
@@ -48,6 +49,7 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
             + check_services(cluster)
             + check_stalls(cluster)
             + check_refusals(cluster)
+            + check_forwarding(cluster)
             + check_web_port(cluster)
         )
     else:

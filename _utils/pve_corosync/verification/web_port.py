@@ -39,7 +39,9 @@ def check_handshakes(cluster: Cluster, handshakes: Errors, logins: Errors) -> li
     if not errors:
         return []
     words = {"errors": sorted({*errors.values()}), "addresses": [addresses[name] for name in cluster.members]}
-    return [found(CODE, nodes=sorted(errors), network=cluster.layout.primary, words=words)]
+    return [
+        found(CODE, severity="warning", nodes=sorted(errors), network=cluster.layout.primary, words=words)
+    ]
 
 
 def _opens_with_move(cluster: Cluster, source: str, target: str) -> bool:

@@ -20,13 +20,12 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.network_failure import find_faulty_networks
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.history.journal import SSH_REFUSED
+from pve_corosync.history.journal import NAME_FAULTS
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.plan import phases
 from pve_corosync.render.screen_blocks import format_verdict
 from pve_corosync.report import Report, Verdict
-from pve_corosync.verification import web_port
 from pve_corosync.verification.ssh_refusal import can_earn_ban
 from pve_corosync.watch import readiness
 from pve_corosync.watch.followup import REST_TRIES
@@ -46,7 +45,7 @@ SAME_NEWS_S = 120
 SIDE_EFFECTS = ("watch-certificates", "import-ended")
 #: codes of a run's warnings that its mail and its event repeat. They describe the cluster as the run has left
 #: it, so only those of the last try count, and they cause no mail by themselves.
-MAILED_WARNINGS = ("guest-locked", "guest-lock-stale", "guests-not-started", SSH_REFUSED, web_port.CODE)
+MAILED_WARNINGS = ("guest-locked", "guest-lock-stale", "guests-not-started", *NAME_FAULTS)
 
 
 def note_senders(state: State, policy: WatchPolicy, observed: Cluster) -> State:

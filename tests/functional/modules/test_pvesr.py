@@ -152,10 +152,21 @@ def test_probe_uses_the_options_of_pve_and_returns_the_evidence_of_the_peer(node
     }
     (call,) = node.calls("ssh")
     known = node.pve / "nodes/pve2/ssh_known_hosts"
-    assert (
-        call == f"ssh -e none -o BatchMode=yes -o HostKeyAlias=pve2 -o UserKnownHostsFile={known}"
-        " -o GlobalKnownHostsFile=none -o ConnectTimeout=5 root@203.0.113.20 -- printenv SSH_CONNECTION"
+    assert call.startswith("ssh -e none -L ") and call.endswith(
+        " root@203.0.113.20 -- printenv SSH_CONNECTION"
     )
+    assert (
+        f" -o BatchMode=yes -o HostKeyAlias=pve2 -o UserKnownHostsFile={known}"
+        " -o GlobalKnownHostsFile=none -o ConnectTimeout=5 "
+    ) in call
+    assert told["forwards"] is True
+
+
+def test_probe_passes_and_reports_forbidden_forwarding(node):
+    refusal = "channel 2: open failed: connect failed: open failed"  # as OpenSSH 9.2 prints it
+    node.tool("ssh", f"echo '{refusal}' >&2; echo 198.51.100.10 51000 203.0.113.20 22")
+    told = node.salt["pvesr.probe"]("pve2")
+    assert (told["ok"], told["forwards"]) == (True, False)
 
 
 def test_probe_names_the_error(node):

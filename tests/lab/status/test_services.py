@@ -115,11 +115,12 @@ def test_status_names_the_start_of_a_stopped_proxy(lab):
 @pytest.mark.parametrize(
     "settings", ['LISTEN_IP="10.66.0.2"', 'ALLOW_FROM="10.66.0.1-10.66.0.5"\nDENY_FROM="all"']
 )
-def test_the_probe_warns_of_a_proxy_that_serves_only_the_private_network(lab, settings):
+def test_the_probe_fails_on_a_proxy_that_serves_only_the_private_network(lab, settings):
     def list_closed(*command):
         code, report = run(lab, *command)
-        assert code == 0, report
-        return [item["data"]["nodes"] for item in report["findings"] if item["code"] == "web-unreachable"]
+        closed = [item["data"]["nodes"] for item in report["findings"] if item["code"] == "web-unreachable"]
+        assert code == bool(closed), report
+        return closed
 
     lab.wait_minions()
     try:

@@ -205,11 +205,12 @@ def test_a_port_that_the_failover_opens_in_the_firewall_refuses_nothing():
         assert find_names(world) == {"public"}
 
 
-def test_the_firewall_is_no_excuse_for_a_refused_login():
+@pytest.mark.parametrize("fault", ["no_login", "no_sshd", "no_ssh"])
+def test_a_firewall_that_has_our_rules_is_no_excuse_for_a_failed_login(fault):
     with build_world(Sequence("guide", 3, "generated", routed="public")) as world:
         world.nodes.cluster_fw = FIREWALL_ON
         world.highstate("pve1", "corosync.firewall")
-        world.sim.no_login = PUBLIC
+        setattr(world.sim, fault, PUBLIC)
         assert list_refusing(run(world, f"{FAILOVER} degraded")) == world.running
 
 

@@ -15,6 +15,12 @@ STATUS = "salt-run corosync.status"
 VERIFY = "salt-run corosync.verify"
 PAIR = ("pve1", "pve2")
 PUBLIC = frozenset({"public"})
+#: the faults that spare the login, each with its finding.
+FAULTS = [
+    ("no_web", "web-unreachable"),
+    ("no_pveproxy", "web-unreachable"),
+    ("no_forwarding", "forwarding-refused"),
+]
 
 
 def list_findings(report, code):
@@ -33,34 +39,75 @@ def test_the_probe_fails_on_ssh_with_one_login_for_each_direction(plain_world, f
     assert len(world.sim.refused_logins) == logins
 
 
-def list_closed(report):
-    """Return the nodes whose port 8006 a report warns of."""
-    warnings = list_findings(report, "web-unreachable")
-    assert all(item["severity"] == "warning" for item in warnings)
-    return [node for item in warnings for node in item["data"]["nodes"]]
+def list_closed(report, code="web-unreachable"):
+    """Return the nodes that a report names for their port 8006, or for another code."""
+    return [node for item in list_findings(report, code) for node in item["data"]["nodes"]]
 
 
-@pytest.mark.parametrize("fault", ["no_web", "no_pveproxy"])
-def test_a_closed_port_8006_is_a_warning_for_as_long_as_it_matters(plain_world, fault):
+def find_names(world):
+    return {world.sim.nets[daemon.published] for daemon in world.sim.daemons.values()}
+
+
+@pytest.mark.parametrize(("fault", "code"), FAULTS)
+def test_what_would_not_follow_the_names_fails_the_probe_until_it_is_repaired(plain_world, fault, code):
     world = plain_world(PAIR)
-    (sound,) = world.type(VERIFY)
+    assert world.type(PROBE)[0]["retcode"] == 0
     setattr(world.sim, fault, PUBLIC)
 
-    def type_line(line):
+    (report,) = world.type(PROBE)
+
+    assert (report["retcode"], list_closed(report, code)) == (1, [*PAIR])
+    verdict = world.ask_status()
+    assert verdict["next"]["ok"] is False and verdict["command"] == f"{PROBE} degraded"
+    setattr(world.sim, fault, frozenset())
+    assert world.type(verdict["command"])[0]["retcode"] == 0
+    assert world.ask_status()["next"]["ok"]
+
+
+@pytest.mark.parametrize(("fault", "code"), FAULTS)
+@pytest.mark.parametrize("line", [FAILOVER, "salt-call --local corosync.failover degraded"])
+def test_what_would_not_follow_the_names_refuses_a_planned_failover(plain_world, fault, code, line):
+    world = plain_world(PAIR)
+    setattr(world.sim, fault, PUBLIC)
+
+    for words in (f"{line} test=True", line) if line == FAILOVER else (line,):
+        (report,) = world.type(words, PAIR[:1])
+        assert (report["result"], find_names(world)) == ("refused", {"vrack"})
+        assert f"force={code}" in list_findings(report, code)[0]["remedy"]
+
+    assert world.type(f"{line} force={code}", PAIR)[-1]["retcode"] == 0
+    assert find_names(world) == {"public"}
+
+
+@pytest.mark.parametrize(("fault", "code"), FAULTS)
+def test_what_is_closed_on_both_networks_is_only_a_warning(plain_world, fault, code):
+    world = plain_world(PAIR)
+    setattr(world.sim, fault, PUBLIC | {"vrack"})
+
+    for line in (PROBE, FAILOVER):
+        (report,) = world.type(line)
+        assert (report["retcode"], list_closed(report, code)) == (0, [*PAIR])
+
+
+@pytest.mark.parametrize(("fault", "code"), FAULTS)
+def test_a_failover_in_an_outage_goes_on_and_names_what_has_not_followed(plain_world, fault, code):
+    world = plain_world(PAIR)
+    setattr(world.sim, fault, PUBLIC)
+    assert world.type(PROBE)[0]["retcode"] == 1
+
+    def list_warned(line):
         (report,) = world.type(line)
         assert report["retcode"] == 0
-        return report
+        return list_closed(report, code)
 
-    assert list_closed(type_line(PROBE)) == [*PAIR]
-    assert list_closed(type_line(STATUS)) == []
+    assert list_warned(STATUS) == []
     world.sim.dead.add("vrack")
-    assert list_closed(type_line(FAILOVER)) == [*PAIR]
-    verified = type_line(f"{VERIFY} degraded")
-    assert list_closed(verified) == [*PAIR] and len(verified["checklist"]) == len(sound["checklist"])
+    assert list_warned(FAILOVER) == list_warned(f"{VERIFY} degraded") == [*PAIR]
     world.sim.dead.clear()
     world.nodes.sleep(600)
-    assert list_closed(world.type(STATUS)[0]) == [*PAIR]
-    assert list_closed(type_line("salt-run corosync.failback")) == []
+    assert list_closed(world.type(STATUS)[0], code) == [*PAIR]
+    assert list_warned("salt-run corosync.failback") == []
+    assert world.ask_status()["next"]["ok"] is False, "that failover has not passed the test"
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ names, unless it is gone for good, and he removes no node that he could boot.
 import contextlib
 import re
 
-from tests.support.remedies.readings import CLOSED_WEB_PORT, STATUS, list_ways, read_acts
+from tests.support.remedies.readings import STATUS, list_ways, read_acts
 from tests.support.remedies.terminal import Terminal
 from tests.support.screen_rules import list_parameters, parse_command
 
@@ -78,8 +78,7 @@ class Operator:
         try:
             while True:
                 report = self.type(self._pending[-1])
-                is_warned = any(item["code"] == CLOSED_WEB_PORT for item in report["findings"])
-                if not report["retcode"] and line != STATUS and not is_warned:
+                if not report["retcode"] and line != STATUS:
                     return
                 if not self._follow_first(report):
                     return
@@ -199,6 +198,9 @@ class Operator:
     def lift_bans(self):
         """Only the nodes whose login he has allowed stay free."""
         self.world.sim.no_sshd &= self.world.sim.no_login
+
+    def allow_forwarding(self):
+        self.world.sim.no_forwarding = frozenset()
 
     def open_web_port(self):
         self.world.sim.no_web = frozenset()

@@ -82,7 +82,8 @@ class Premises:
 
     def list_closed(self):
         """Return the kinds of hardening that are in the way on some network."""
-        return [kind for kind in ("no_login", "no_sshd", "no_web", "no_pveproxy") if getattr(self.sim, kind)]
+        kinds = ("no_login", "no_sshd", "no_web", "no_pveproxy", "no_forwarding")
+        return [kind for kind in kinds if getattr(self.sim, kind)]
 
     # ---- what happens to it
 

@@ -16,8 +16,6 @@ from tests.support.screen_rules import ARGUMENT, COMMAND
 STATUS = "salt-run corosync.status"
 #: the warnings of status that he obeys, too.
 WARNINGS = ("device-differs", "qdevice-leftover", "qdevice-mute", "skip-runs", "skip-unknown")
-#: the warning that he obeys on every screen.
-CLOSED_WEB_PORT = "web-unreachable"
 NODE = re.compile(r"\bpve\d\b")
 #: ``{phrase: act of the operator}``. X stands for a node.
 PHRASES = {
@@ -29,6 +27,7 @@ PHRASES = {
     "allow root's login": "allow_login",
     "Lift a ban": "lift_bans",
     "allow TCP 8006": "open_web_port",
+    "AllowTcpForwarding": "allow_forwarding",
     "remove LISTEN_IP": "unbind_pveproxy",
 }
 #: it is about the nodes that the text has named.
@@ -88,7 +87,7 @@ def list_advice(report):
         rows += [(f"[{verdict['kind']}]", "", note) for note in verdict["also"]]
     for item in report["findings"]:
         is_error = item["severity"] == "error" and not item["data"].get("forced")
-        if is_error or item["code"] == CLOSED_WEB_PORT or (is_status and item["code"] in WARNINGS):
+        if is_error or (is_status and item["code"] in WARNINGS):
             rows.append((item["code"], item["text"], format_remedy(item, report)))
     if report["retcode"] and not is_status:
         rows += [("next", "", text) for text in report.get("next", ())]

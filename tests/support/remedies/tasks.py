@@ -370,6 +370,11 @@ def close_web_port(operator):
     return harden(operator, "no_web", "no_pveproxy")
 
 
+@task(clusters="2 3")
+def forbid_forwarding(operator):
+    return harden(operator, "no_forwarding")
+
+
 @task()
 def uninstall(operator):
     operator.obey(UNINSTALL)

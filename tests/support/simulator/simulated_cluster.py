@@ -448,10 +448,15 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
         elif daemon.key is None:
             said = "Could not open /etc/corosync/authkey"
         if rehearsal is not None:
+            errors = self.ssh(name, rehearsal)
+            forbidding = [
+                peer for peer in errors if self.sim.nets.get(rehearsal[peer]) in self.sim.no_forwarding
+            ]
             return {
                 "ok": not said,
                 "checks": [{"ok": not said, "text": said}],
-                "ssh": self.ssh(name, rehearsal),
+                "ssh": errors,
+                "no_forwarding": [peer for peer in forbidding if not errors[peer]],
             }
         if txn != self.txn:
             self.txn, self.kept = txn, {}

@@ -77,6 +77,8 @@ class Firewalls:
     no_sshd: frozenset = frozenset()
     #: networks on which sshd answers, but refuses root's login, as with ``PermitRootLogin no``.
     no_login: frozenset = frozenset()
+    #: networks on which sshd forbids forwarding, as with ``AllowTcpForwarding no`` in a ``Match`` block.
+    no_forwarding: frozenset = frozenset()
     #: networks on which another firewall, such as ufw, drops what other nodes send to port 8006.
     no_web: frozenset = frozenset()
     #: networks on which pveproxy does not listen, as with ``LISTEN_IP``. That stops the node itself, too.

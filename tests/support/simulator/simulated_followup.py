@@ -189,6 +189,7 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
             alive = self.passes_ssh(network, name, peer) and not self.sim.daemons[peer].off
             error = self.sim.log_in(name, address, alive)
             ssh[peer] = {"ok": not error, "connection": None if error else way, "error": error}
+            ssh[peer]["forwards"] = None if error else network not in self.sim.no_forwarding
         facts = exit_facts("pve1") | {"node": name, "ssh": ssh, "certificates": self.pve_certs_facts(name)}
         facts |= {"resolved": {peer: [address] for peer, address in daemon.hosts.items()}}
         facts |= {"jobs": self.jobs.get(name, {})} | self.corosync_time_write(name)
