@@ -18,6 +18,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import files, packages, subprocesses
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import system
+from pve_corosync.tools.salt_errors import OWED_ERROR
 
 #: seconds for each wait in a daemon's reload: for it to finish its work and re-execute itself, and for it to
 #: load its Perl modules. On a busy node, loading the modules took up to 15 s.
@@ -49,7 +50,8 @@ def reload_service(name: str, patience: float = TIMEOUT_S) -> Outcome:
     try:
         with _lock(name):
             if installers := packages.list_lock_holders():
-                raise Owed(format_message("reload-owed", service=name, programs=installers))
+                details = format_message("reload-owed", service=name, programs=installers)
+                raise Owed(f"{OWED_ERROR}: {details}")
             unit = _wait_until_ready(name)
             if unit["active"]:
                 _replace_image(name, unit["pid"], patience)

@@ -6,9 +6,8 @@ from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
 from pve_corosync.rules.pillar_match import check_cluster
-from pve_corosync.run.backend import RunBackend, ask_nodes
 from pve_corosync.run.phase import Phase, phase
-from pve_corosync.run.run import Displaced
+from pve_corosync.tools.salt_errors import is_owed_error
 
 REFRESH = "corosync.refresh_services"
 
@@ -28,14 +27,10 @@ def refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tupl
     return good, bad
 
 
-def is_reload_owed(backend: RunBackend, findings: list[Finding]) -> bool:
-    """Return whether apt or dpkg runs on a node whose reload has failed, by a run's findings."""
-    nodes = [item["data"]["node"] for item in findings if item["data"].get("function") == REFRESH]
-    try:
-        answers = ask_nodes(backend, nodes, "corosync.ready_facts", {}, backend.settings["phase_timeout"])[0]
-    except Displaced:  # another run has taken over, and does the reload too
-        return False
-    return any(row.get("packages") and not row.get("unfinished_packages") for row in answers.values())
+def is_reload_owed(findings: list[Finding]) -> bool:
+    """Return whether a run's findings say that a node has put a reload off for apt or dpkg."""
+    failures = (item["data"] for item in findings if item["data"].get("function") == REFRESH)
+    return any(is_owed_error(row["error"]) for row in failures)
 
 
 @phase

@@ -13,6 +13,8 @@ SaltError = Literal["unavailable", "damaged", "import-failed", "bad-arguments"]
 UPGRADE_ERROR = "an upgrade is under way here, try again in some seconds"
 #: the beginning of the error of a node that another run has locked. This text serves as an error code, too.
 BUSY_ERROR = "this node is being changed by run"
+#: the beginning of the error of a node that puts the reload of a service off; also an error code.
+OWED_ERROR = "packages are being installed"
 
 
 def classify_error(text: str) -> SaltError | None:
@@ -35,6 +37,10 @@ def is_upgrade_error(text: str) -> bool:
 
 def is_busy_error(text: str) -> bool:
     return BUSY_ERROR in text
+
+
+def is_owed_error(text: str) -> bool:
+    return OWED_ERROR in text
 
 
 def matches_no_minion(output: str) -> bool:

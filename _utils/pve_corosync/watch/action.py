@@ -155,9 +155,7 @@ class WatchAction:
         elif moved:
             times["links"] = ended
         times = _round_times(times)
-        # The nodes are asked only if the move would be given up, and never while an outage is waiting.
-        is_last = goal is not None and goal.tries + 1 >= followup.REST_TRIES and not _has_met_outage(moved)
-        is_owed = is_last and is_reload_owed(self.managed, moved.get("findings", []))
+        is_owed = is_reload_owed(moved.get("findings", []))
         state = followup.after(state, decision, ok, links_ok, ended, is_owed)
         if was_refused := can_earn_ban(errors(moved.get("findings", []))):
             state = followup.give_up(state)

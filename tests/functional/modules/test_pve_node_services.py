@@ -11,6 +11,7 @@ import pytest
 from pve_corosync.node import files, service_reload, services
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import system
+from pve_corosync.tools.salt_errors import OWED_ERROR
 from salt.exceptions import CommandExecutionError
 
 from tests.support.fakes import fake_dpkg
@@ -113,7 +114,10 @@ def test_while_dpkg_runs_a_reload_stays_owed(service):
     node.file("etc/hosts", "")
     fake_dpkg.write_database(node.root, {})
     marker = node.file(services.DUE.lstrip("/"), "")
-    with fake_dpkg.hold_lock(node.root) as pid, pytest.raises(CommandExecutionError, match=f"process {pid}"):
+    with (
+        fake_dpkg.hold_lock(node.root) as pid,
+        pytest.raises(CommandExecutionError, match=f"{OWED_ERROR}.*process {pid}"),
+    ):
         node.salt["corosync.refresh_services"](always=True)
     assert service.is_back(0) and marker.exists()
     node.salt["corosync.refresh_services"](always=True)

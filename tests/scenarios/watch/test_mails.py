@@ -6,6 +6,7 @@ import pytest
 from pve_corosync.adapters import notices
 from pve_corosync.messages import format_message
 from pve_corosync.node import files, watch_timer
+from pve_corosync.tools.salt_errors import OWED_ERROR
 from pve_corosync.watch import decisions
 
 from tests.support.simulator.timeline import open_watched_cluster
@@ -131,12 +132,11 @@ def test_a_failover_that_does_not_succeed_sends_one_mail(function, kind):
 
 
 def test_a_reload_that_waits_for_dpkg_is_not_given_up():
+    """That holds even if no apt runs when the run ends, as it may finish during the replication."""
     with open_watched_cluster("guide/2") as line:
         nodes = line.world.nodes
         owed = format_message("reload-owed", service="pve-firewall", programs=["apt (process 7)"])
-        nodes.returns["corosync.refresh_services", "pve1"] = owed
-        idle = nodes.corosync_ready_facts("pve1")
-        nodes.returns["corosync.ready_facts", "pve1"] = idle | {"packages": ["apt (process 7)"]}
+        nodes.returns["corosync.refresh_services", "pve1"] = f"{OWED_ERROR}: {owed}"
         line.cut_network("private")
         line.watch(400)
         assert list_mails(line.world) == ["failing"] and "apt (process 7)" in read_last_mail(line.world)
