@@ -133,7 +133,7 @@ groups:
           summary: 'the last step on {{ $labels.instance }} did not reach what it wanted'
           action: 'salt-run corosync.journal'
       - alert: CorosyncWatchSilent
-        # up to 0.11.0 it checks a healthy cluster only once a day; the second part is a watch that has never looked
+        # the second part is a watch that has never looked
         expr: >-
           time() - pve_corosync_watch_looked_time_seconds > 90000
           or (pve_corosync_watch_armed and on (instance) pve_corosync_watch_armed offset 25h)

@@ -122,8 +122,7 @@ class LayoutRecord:
     causes: dict[str, str] | None = None
     #: "chosen" if a failover from a node's console has moved the node names, and otherwise "". None before
     #: release 0.6.0. That release writes "named" instead if the operator named the layout; the current code
-    #: treats both values alike. Never write "named": after the repair, 0.6.0 would take a ``corosync.apply
-    #: degraded=True`` without a layout for a failback.
+    #: treats both values alike.
     console: ConsoleChoice | None = None
     #: the operator has announced work on a network, by giving the failover ``why`` or ``until`` while the
     #: pillar had ``failback: auto``. A failover that only leaves failed networks does not count.
