@@ -2,11 +2,11 @@
 
 TEXT = """
 ban-tool | {tool} on {nodes:and} does not exempt the other nodes, so one refused login can get a node banned
-    -> add these addresses to /etc/sshguard/whitelist, one on each line, and restart sshguard: {addresses}
+    -> add these lines to /etc/sshguard/whitelist, and restart sshguard:
 ban-tool/fail2ban |
-    -> add this line under [DEFAULT] in /etc/fail2ban/jail.local, or its addresses to each ignoreip that you have, and reload fail2ban: ignoreip = 127.0.0.1/8 ::1 {addresses}
+    -> add this line under [DEFAULT] in /etc/fail2ban/jail.local, or its addresses to each ignoreip that you have, and reload fail2ban:
 ban-tool/crowdsec |
-    -> create the whitelist of "Hardened hosts" in firewall.md in the manual with this line, and reload crowdsec: ip: [{addresses}]
+    -> create the whitelist of "Hardened hosts" in firewall.md in the manual with this line, and reload crowdsec:
 firewall-missing | Corosync has a link on a public network, and its ports on {nodes:and} are open to everyone
 firewall-missing/failed | Corosync has a link on a public network, and its ports on {nodes:and} could not be closed to others: {error}
     -> on {nodes:and}, install nftables if it is missing, then type: salt-call --local pve_firewall.close_ports

@@ -156,6 +156,7 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
                 lines += format_command_lines(line, " " * 7)
             else:
                 lines += wrap_text(line, " " * 7, " " * 7 if number else "    -> ")
+        lines += [" " * 7 + line for line in item["data"].get("exemption", ())]  # unwrapped, to be copied
     return lines
 
 

@@ -19,6 +19,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import Report, Tested
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.ban_tools import check_ban_tools
 from pve_corosync.run.closed_substitute import suggest_edit
 from pve_corosync.run.name_users import check_name_users
 from pve_corosync.run.phase import Phase, phase
@@ -262,7 +263,7 @@ def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
     problems += _check_ssh(run, observed, addresses, staged)
     problems += check_name_users(run, run.request.view(observed), staged)
-    run.add_findings(*_check_publication(run, [*staged]))
+    run.add_findings(*_check_publication(run, [*staged]), *check_ban_tools(run, [*staged]))
     if run.add_problems(problems):
         return run.ends("failed", errors(problems, run.request.force)[0]["text"])
     outlook = verdict.of_request(run.request, observed).get("next") or {}

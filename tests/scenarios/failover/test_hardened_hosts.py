@@ -1,6 +1,7 @@
 """Nodes whose sshd, pveproxy or own firewall is closed on the network that a failover moves them to."""
 
 import pytest
+from pve_corosync import render
 from pve_corosync.watch.followup import REST_TRIES
 
 from tests.support.simulator.firewall_scenes import apply_state
@@ -37,6 +38,25 @@ def test_the_probe_fails_on_ssh_with_one_login_for_each_direction(plain_world, f
     assert report["retcode"] == 1
     assert [item["data"]["node"] for item in list_findings(report, "ssh-refused")] == ["pve1", "pve2"]
     assert len(world.sim.refused_logins) == logins
+
+
+@pytest.mark.parametrize(
+    ("tool", "line"),
+    [
+        ("fail2ban", "ignoreip = 127.0.0.1/8 ::1 10.66.0.1 10.66.0.2 198.51.100.1 198.51.100.2"),
+        ("crowdsec", "ip: [10.66.0.1, 10.66.0.2, 198.51.100.1, 198.51.100.2]"),
+        ("sshguard", "198.51.100.1"),
+    ],
+)
+def test_the_probe_prints_the_line_that_exempts_the_nodes_from_a_ban_tool(plain_world, tool, line):
+    world = plain_world(PAIR)
+    world.nodes.returns["pve_probe.find_ban_tools", "pve2"] = {"tools": [tool]}
+
+    (report,) = world.type(PROBE)
+
+    (item,) = list_findings(report, "ban-tool")
+    assert report["retcode"] == 0 and item["data"]["nodes"] == ["pve2"]
+    assert line in map(str.strip, render.format_report(report))
 
 
 def list_closed(report, code="web-unreachable"):

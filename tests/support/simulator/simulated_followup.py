@@ -111,6 +111,9 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
     def pve_node_publish_address(self, name, addresses, force=()):
         return self.run_on_node(name, primary_network.publish, addresses, force)
 
+    def pve_probe_find_ban_tools(self, name, owners):
+        return {"tools": []}
+
     def pve_node_rehearse_address(self, name):
         return {"error": self.run_on_node(name, primary_network.rehearse_publication)}
 

@@ -33,6 +33,7 @@ def test_a_cluster_that_can_fail_over_passes():
         "corosync.stage",
         "pve_certs.try_web_port",
         "pve_node.rehearse_address",
+        "pve_probe.find_ban_tools",
         "corosync.finish",
     ]
     assert not backend.locks and backend.rehearsed == dict.fromkeys(NODES, {"layout": "degraded", "ok": True})
