@@ -395,6 +395,7 @@ FACTS = {
     "stalls": [STALL],
     "partial_volumes missing_addresses": TEXTS,
     "hosts_changed": number,
+    "hosts_template": {"file!": text, "addresses!": TEXTS},
     "problems portless dummies in_vrf no_carrier noout stopped_services": TEXTS,
     "code": {"core modules": text},
     "reached": plain,  # a later release may have another format; ``LayoutRecord.read`` checks it

@@ -23,6 +23,7 @@ from pve_corosync.node import (
     boot,
     boot_network,
     ceph,
+    cloud_init,
     daemon,
     database,
     etc_pve_client,
@@ -173,6 +174,8 @@ def gather_facts(
     report["open_subnet"] = _find_open_subnet(node, rows[CLUSTER_FW])
     with contextlib.suppress(OSError):
         report["hosts_changed"] = os.stat(files.path("/etc/hosts")).st_mtime
+        if template := cloud_init.read_hosts_template():
+            report["hosts_template"] = template
     return report
 
 

@@ -70,11 +70,6 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
         "own": {"name": name, "address": wanted[name], "interface": interface, "resolved": None},
         "notes": [],
     }
-    if b"manage_etc_hosts" in old:
-        result["notes"].append(
-            f"cloud-init rewrites {HOSTS} at each boot: set manage_etc_hosts to false in /etc/cloud, or"
-            " the names fall back at the next reboot"
-        )
     for key, sources in (("access/closed", access.closed), ("access/opened", access.opened)):
         result["notes"] += [format_message(key, sources=sources)] if sources else []
     if test:

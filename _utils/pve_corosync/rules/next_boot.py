@@ -143,7 +143,7 @@ def _collect_rule_reasons(cluster: Cluster) -> Iterator[tuple[str, StartReason]]
 
 
 def _check_boot_config(cluster: Cluster, node: Node) -> Iterator[StartReason]:
-    """Yield the problems in a node's boot configuration: units, host name and network interfaces."""
+    """Yield the problems in a node's boot configuration: units, host name, /etc/hosts and network interfaces."""
     boot = node.next_boot
     context = {"node": node.name, "minion": node.minion or node.name}
     units = boot.get("units") or {}
@@ -166,6 +166,9 @@ def _check_boot_config(cluster: Cluster, node: Node) -> Iterator[StartReason]:
             yield StartReason("unit", text, remedy=remedy)
     if name not in (None, node.name):
         yield _make_reason("name", name=name, **context)
+    if (template := node.hosts_template) and (own := node.resolved(node.name)[:1]):
+        if own[0] not in map(canonical, template["addresses"]):
+            yield _make_reason("hosts", file=template["file"], address=own[0], **context)
     if fates:
         yield from _check_addresses(cluster, node, fates)
 

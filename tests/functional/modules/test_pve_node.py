@@ -146,11 +146,6 @@ def test_names_makes_a_file_that_is_not_there(node):
     assert "198.51.100.10 pve1" in node.hosts.read_text() and node.hosts.stat().st_mode & 0o777 == 0o644
 
 
-def test_names_warns_of_cloud_init(node):
-    node.hosts.write_text("# Your system has configured 'manage_etc_hosts' as True.\n" + HOSTS)
-    assert "cloud-init" in node.salt["pve_node.names"](ADDRESSES)["notes"][0]
-
-
 def test_names_gives_a_caching_resolver_a_second(node):
     stale = '[ -e "$WORLD/noticed" ] && echo 198.51.100.10 STREAM pve1 || echo 10.66.0.1 STREAM pve1'
     node.tool("getent", f'{stale}; touch "$WORLD/noticed"')
