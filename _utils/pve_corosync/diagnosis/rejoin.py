@@ -10,6 +10,7 @@ import itertools
 from collections.abc import Collection, Iterable
 
 from pve_corosync import conf
+from pve_corosync.cluster import majority
 from pve_corosync.cluster.cluster import Cluster, in_order, texts_of
 from pve_corosync.cluster.conf_copies import Text
 from pve_corosync.cluster.networks import paths, quality, traffic
@@ -87,6 +88,8 @@ def list_network_obstacles(cluster: Cluster, name: str, layout: Layout) -> list[
     obstacles = []
     if stalled := [node.name for node in quorate if _would_stall(cluster, name, node)]:
         obstacles.append(format_message("no-start-unstable", node=name, nodes=stalled))
+    elif doubted := [node.name for node in quorate if _may_stall_again(cluster, name, node)]:
+        obstacles.append(format_message("no-start-stalled", node=name, nodes=doubted))
     if must_lift_timers(cluster, name, layout):
         obstacles.append(format_message("no-start-timers", node=name))
     if cut := _list_cut_members(cluster, name, quorate):
@@ -158,13 +161,29 @@ def _would_stall(cluster: Cluster, name: str, peer: Node, without: Collection[in
     """
     if not quality.has_losses(cluster) or quality.is_quorum_disturbed(cluster):
         return False
+    return any(
+        _is_proven_unstable(cluster, peer, ends) for ends in _predict_paths(cluster, name, peer, without)
+    )
+
+
+def _may_stall_again(cluster: Cluster, name: str, peer: Node) -> bool:
+    """Return whether a node has stepped back, and a peer would send to it on a path that is not proven."""
+    if not majority.is_held_back(cluster, name):
+        return False
+    return not all(majority.is_measured_sound(cluster, ends) for ends in _predict_paths(cluster, name, peer))
+
+
+def _predict_paths(
+    cluster: Cluster, name: str, peer: Node, without: Collection[int] = ()
+) -> list[dict[str, str]]:
+    """Return ``{node: address}`` of the paths on which a peer would send to a node once that has started."""
     usable = {}
     for number, addresses in peer.running.items():
         ends = {node: addresses.get(node, "") for node in (name, peer.name)}
         is_down = addresses == cluster.node(name).running.get(number) and not peer.seen(name, number)
         if number not in without and _may_carry(cluster, ends, is_down):
             usable[number] = ends
-    return any(_is_proven_unstable(cluster, peer, usable[n]) for n in traffic.choose_links(peer, [*usable]))
+    return [usable[number] for number in traffic.choose_links(peer, [*usable])]
 
 
 def _may_carry(cluster: Cluster, ends: dict[str, str], is_link_down: bool) -> bool:

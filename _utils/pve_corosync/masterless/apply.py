@@ -7,6 +7,8 @@ backup link, if the link change has kept one on the network that it left.
 
 from __future__ import annotations
 
+import contextlib
+
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
@@ -17,12 +19,13 @@ from pve_corosync.diagnosis.manual_work import find_manual_work
 from pve_corosync.findings import Finding
 from pve_corosync.history import journal
 from pve_corosync.masterless import node_names
-from pve_corosync.masterless.layout_change import change_layout
-from pve_corosync.masterless.node_run import NameScope, NodeRun
+from pve_corosync.masterless.layout_change import change_layout, roll_back
+from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, SteppedBack
 from pve_corosync.masterless.rejoin import end_as_member, mount_etc_pve, needs_etc_pve, start_corosync
 from pve_corosync.messages import format_message
 from pve_corosync.node.firewall_facts import map_public_ports
 from pve_corosync.plan import phases, planner
+from pve_corosync.plan.rollback_target import find_rollback_target
 from pve_corosync.report import Report
 from pve_corosync.results import Result, is_success
 from pve_corosync.rules.nodes import describe_skipped
@@ -66,10 +69,8 @@ def apply_on_node(run: NodeRun) -> Report:
             result = run.ends("already", run.choice.reason)
         elif run.rejoin and run.local_node.quorate:
             result = end_as_member(run, "already", "alone-member")
-        elif run.local_node.runs and not (run.rejoin_only and run.needs_only_newer_file()):
-            result = change_layout(run, findings)
         else:
-            result = start_corosync(run, findings)
+            result = _change_node(run, findings)
         if run.acts and result == "already":
             result = "reached"
         if is_success(result) and not run.joined:
@@ -94,6 +95,31 @@ def apply_on_node(run: NodeRun) -> Report:
     if run.verdict:
         report["verdict"] = run.verdict
     return report
+
+
+def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
+    """Change the layout or start Corosync. If that stalls a majority, take back the nodes that joined it."""
+    back, before = run.step_back, run.local_node
+    back.remember(run.request.view(run.observed), [run.node_name] if run.rejoin_only else run.request.nodes)
+    if back.joiners and run.node_name in back.members:
+        members = run.observed.toward(run.request.layout, [*run.request.skip, *back.joiners])
+        back.target = find_rollback_target(run.request.config, members)
+    with contextlib.suppress(SteppedBack):
+        if before.runs and not (run.rejoin_only and run.needs_only_newer_file()):
+            result = change_layout(run, findings)
+        else:
+            result = start_corosync(run, findings)
+        if not back.check(run):
+            return result
+    if back.stopped == [run.node_name]:
+        back.order(run, "restore", digest=before.copies["local"].sha256)
+    elif back.stopped and back.target:
+        with contextlib.suppress(LockHeld), run.hold_locks():
+            roll_back(run, back.target)
+    run.refresh_and_select_layout()
+    run.verdict = None
+    back.add_to_report(run.report)
+    return "failed"
 
 
 def _list_nodes_to_close(run: NodeRun, result: Result) -> list[str]:

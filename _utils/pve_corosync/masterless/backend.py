@@ -251,6 +251,8 @@ class LocalBackend(base.BaseBackend):
             return self.sight.peers.salt_all({*nodes} - {own}, function, call, wait) | {
                 own: self._here(function, kwarg)
             }
+        if function in ("corosync.try_write", "corosync.step_back"):
+            return self._call_here_first(nodes, function, kwarg, wait)
         if function == "corosync.time_write":
             return self._time_writes(nodes)
         if function == "corosync.ping":
@@ -274,6 +276,15 @@ class LocalBackend(base.BaseBackend):
             for name, answer in answers.items():
                 on_response(name, answer)
         return answers
+
+    def _call_here_first(self, nodes: Collection[str], function: str, kwarg: dict, wait: float) -> dict:
+        """Call a function whose argument is encoded for ssh. A write that passes here asks no peer."""
+        own, call = self.request.node_name, json.loads(bytes.fromhex(kwarg["request"]))
+        answers = {own: self._here(function, kwarg)} if own in nodes else {}
+        if answers and answers[own]["return"] == {"can_write": True}:
+            return answers
+        call |= {"seconds": 0} if answers else {}  # this node has waited for all
+        return answers | self.sight.peers.salt_all({*nodes} - {own}, function, call, wait)
 
     def _ping(self, nodes: Collection[str], kwarg: dict) -> dict[str, dict]:
         """Ping from here, and have the peers test the paths between them.

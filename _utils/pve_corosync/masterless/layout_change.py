@@ -30,6 +30,7 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, build_single_step_plan
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import LinkEnds, Plan
+from pve_corosync.plan.rollback_target import RollbackTarget
 from pve_corosync.plan.steps import PVE_DEADLINE_S, SHORTEST_DEADLINE_S
 from pve_corosync.results import Result, is_success
 from pve_corosync.run import write_guards
@@ -166,7 +167,7 @@ def _roll_back_if_stalled(run: NodeRun) -> None:
     its own file or name, so the write guards start the rollback.
     """
     rollback = Rollback(run)
-    if not run.last_plan or not run.rounds or not run.rounds[-1].failed:
+    if not run.last_plan or not run.rounds or not run.rounds[-1].failed or run.step_back.has_acted:
         return
     step = run.rounds[-1].step
     is_trial_pending = any(row.trial for row in run.last_plan.steps if row.number >= step.number)
@@ -175,10 +176,15 @@ def _roll_back_if_stalled(run: NodeRun) -> None:
     if step.trial and not all(run.observed.node(name).guard.get("failed") for name in run.request.nodes):
         _have_peers_abandon(run, step.trial)
     run.wait_for(writable=True, deadline=ABANDON_S)
+    roll_back(run, rollback.target)
+
+
+def roll_back(run: NodeRun, target: RollbackTarget) -> None:
+    """Roll back through the cluster file. The caller holds the cluster's lock."""
     request = replace(run.request, has_blocked_links=True)
-    way = NodeRun(build_rollback_request(request, rollback.target), run.backend)
+    way = NodeRun(build_rollback_request(request, target, run.step_back.stopped), run.backend)
     way.jid = f"{run.jid}{BACK}"
-    rollback.carry_out(rollback.target, way, lambda: _attempt_rollback(way))
+    Rollback(run).carry_out(target, way, lambda: _attempt_rollback(way))
 
 
 def _attempt_rollback(way: NodeRun) -> Result:
@@ -329,7 +335,10 @@ def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
     # link, the block isolates this node, and its reload does not depend on the peers.
     if local_step.step.block and local_step.has_spare_link:
         _have_peers_abandon(run, local_step.step.block)
-    plan = build_single_step_plan(run, local_step.step)
+    step = local_step.step
+    if run.step_back.joiners and not step.block:  # nobody checks the majority's writes until the step ends
+        step = replace(step, deadline_s=min(step.deadline_s, run.step_back.stall_s))
+    plan = build_single_step_plan(run, step)
     return _stage_and_execute(run, plan, local_step.step.nodes, Merge(run, local_step.findings))
 
 

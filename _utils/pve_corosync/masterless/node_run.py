@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import enum
+import math
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any
@@ -20,6 +21,7 @@ from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks import quality
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
+from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.findings import Finding
 from pve_corosync.masterless import console_choice
@@ -43,6 +45,10 @@ RECORDED_KEYS = ("cluster", "layout", "wanted", "version", "left", "until", "bas
 
 class LockHeld(RunError):
     """Another run is changing the links; the finding says which."""
+
+
+class SteppedBack(Exception):  # noqa: N818
+    """The run has stopped the nodes whose join has stalled a majority; see :mod:`.run.step_back`."""
 
 
 class NameScope(enum.Enum):
@@ -246,10 +252,23 @@ class NodeRun(LayoutRun):
             observed = observed.with_nodes(node.with_timed_write({"write_hangs": True}))
         return super().list_node_states(observed)
 
-    def wait_for(self, **conditions: Any) -> list[str]:
-        """Wait for conditions on this node, and return those that are still not met."""
-        values, errors_by_node = self.ask([self.node_name], "corosync.wait", conditions, 0)
-        return values[self.node_name]["missing"] if values else list(errors_by_node.values())
+    def wait_for(self, deadline: float, **conditions: Any) -> list[str]:
+        """Wait for conditions on this node, and return those that are still not met.
+
+        :raises SteppedBack: No node could write meanwhile, after the run had connected some to a majority.
+        """
+        back = self.step_back
+        part_s = HANGING_S if back.joiners and not back.has_acted else math.inf
+        end = self.backend.elapsed() + deadline
+        while True:
+            call = conditions | {"deadline": min(deadline, part_s)}
+            values, errors_by_node = self.ask([self.node_name], "corosync.wait", call, 0)
+            missing = values[self.node_name]["missing"] if values else list(errors_by_node.values())
+            if missing and not back.has_acted and back.check(self):
+                raise SteppedBack
+            deadline = min(deadline - part_s, end - self.backend.elapsed())
+            if not missing or deadline <= 0:
+                return missing
 
     def is_step_refused(self, findings: list[Finding]) -> bool:
         """Return whether findings refuse the local step; if so, they replace the verdict."""

@@ -132,6 +132,7 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
             if not failed:
                 failed = run.step(step, "", "files", nodes)[1]
             if was_running and not failed:
+                run.step_back.restart_clock(run)
                 failed = run.step(step, "", "restart", nodes)[1]
         finally:
             run.give_back(nodes)
@@ -156,6 +157,7 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
 
 def _start_daemon(run: NodeRun, step: Step) -> list[Finding]:
     started = run.backend.elapsed()
+    run.step_back.restart_clock(run)
     error = run.backend.start()
     missing = [error] if error else run.wait_for(version=step.version, deadline=START_TIMEOUT_S)
     if missing:

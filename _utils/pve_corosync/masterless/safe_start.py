@@ -15,6 +15,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
+from pve_corosync.rules.networks import CODE as UNSTABLE
 from pve_corosync.run.request_commands import format_command
 
 
@@ -30,6 +31,8 @@ def plan_safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | Non
     """
     # Use the cluster's layout, not the requested one, because the node starts with the other nodes' file.
     layout = locate(observed, request.config.layouts).layout
+    if UNSTABLE in request.force:
+        observed = observed.with_nodes(request.get_local_node(observed).with_facts(stepped_back=False))
     file, reasons = rejoin.choose_start_file(observed, request.node_name, layout, request.peers)
     if file is None:
         return None, reasons

@@ -55,6 +55,8 @@ class Request:
     #: the layout's links run already, and keep their options: corosync.conf stays as a skipped node has it.
     keeps_links: bool = False
     is_rollback: bool = False  #: it undoes a run
+    #: a further link is not kept for the skipped nodes, because they have stalled the others over it.
+    shuts_out: bool = False
     backup: BackupPolicy = BackupPolicy.REMOVE_LAST
     #: the relapses that the watch has counted; with them in the record, all wait equally long to fail back.
     relapses: int = 0
@@ -113,6 +115,9 @@ class Request:
         config = self.with_base(observed).config
         configured = config.get_layout(self.layout.name)
         layout = effective_layout.adapt_layout(observed.toward(configured, self.skip), configured)
+        if self.shuts_out and len(layout.links) > len(configured.links):
+            links = {number: replace(link, kept=True) for number, link in configured.links.items()}
+            layout = replace(layout, links=links)
         if self.keeps_links:
             layout = effective_layout.keep_running_options(observed.without(self.skip), layout)
         unknown = [name for name, member in layout.nodes.items() if member.unknown]

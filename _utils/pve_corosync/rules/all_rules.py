@@ -19,6 +19,7 @@ RULES = (
     *links.RULES,
     networks.check_stability,
     networks.check_measurements,
+    networks.check_stepped_back,
     *knet.RULES,
     check_packet_size,
     *conf_copies.RULES,

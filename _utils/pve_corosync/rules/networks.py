@@ -6,8 +6,8 @@ import itertools
 from collections.abc import Collection, Iterator
 from typing import Any
 
-from pve_corosync.cluster import absent_members
-from pve_corosync.cluster.cluster import Cluster, Pair
+from pve_corosync.cluster import absent_members, majority
+from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.layouts.active_layout import list_replaced_networks
 from pve_corosync.cluster.networks import quality, reach, traffic
 from pve_corosync.conf.links import goal_links
@@ -57,6 +57,22 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
         elif network in view.unstable:
             variant = "slow" if measured.slow_ms else ""
             yield put_load_first(view, found(CODE, variant, severity="warning", words=words, **data))
+
+
+def check_stepped_back(cluster: Cluster) -> Iterator[Finding]:
+    """Refuse to connect a node that has stalled all writes before, unless its paths are measured as sound."""
+    for name in cluster.members:
+        if not majority.is_held_back(cluster, name):
+            continue
+        topology = reach.view_networks(cluster).topology
+        for peer in cluster.with_quorum:
+            number = topology.find_preferred_link(in_order(name, peer))
+            if number is None:
+                continue
+            ends = {end: topology.goal[number].addresses.of[end] for end in (name, peer)}
+            if not majority.is_measured_sound(cluster, ends):
+                yield found(CODE, "stalled", node=name, network=cluster.layout.links[number].network)
+                break
 
 
 def _is_planned(view: reach.NetworkView, network: str) -> bool:

@@ -22,6 +22,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan.backup_choice import BackupPolicy
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.plan.request import Request
+from pve_corosync.plan.rollback_target import RollbackTarget
 from pve_corosync.report import Report
 from pve_corosync.results import Result, is_success
 from pve_corosync.run import probe, write_guards
@@ -36,6 +37,7 @@ from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.run import Interrupted, Outage, texts_by_node
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
+from pve_corosync.run.step_back import StepBack
 from pve_corosync.run.step_monitor import StepMonitor
 from pve_corosync.run.survey import complete_facts
 from pve_corosync.verification import step_effects
@@ -57,6 +59,8 @@ def apply(
     seen: Observation | None = None,
     keep_facts: Callable[[Observation], None] = lambda observation: None,
     ends_fault: bool = False,
+    *,
+    step_back: StepBack | None = None,
     **about: Any,
 ) -> Report:
     """Take a cluster to a layout, and return the report.
@@ -68,35 +72,29 @@ def apply(
     :param seen: what ``backend.gather`` returned a moment ago, if that is known: the first look is this.
     :param keep_facts: gets the facts and measurements after a step that was given up, for the next layout.
     :param ends_fault: whether the caller has seen a fault that this run ends. No test of SSH delays it then.
+    :param step_back: that of the command, if this is one of its link changes.
     :param about: more for the first line of the journal.
     """
     run = LayoutRun(request, backend, jid, str(about.get("by") or ""))
     run.has_later_phases = bool(about.get("has_later_phases"))
+    run.step_back = step_back = step_back or run.step_back
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
         findings = run.refresh_facts(seen)
         if run.has_later_phases and run.jid == backend.jid:  # neither a rollback nor a further layout
             run.tests_logins = not ends_fault
+        step_back.remember(run.request.view(run.observed), run.request.nodes)
         result = attempt(run, rollback, findings)
-        if (
-            result == "failed" and run.rounds and not rollback.has_stalled
-        ):  # the decisions below need the loss
-            run.observed = complete_facts(run.request, backend, run.observed)
-        if result == "failed" and not rollback.has_hurt_writes and run.has_lost_network():
-            result = _try_again(run, rollback)
-        elif result == "failed" and _has_regained_etc_pve(run):
-            result = _try_again(run, rollback, "planning-again/etc-pve")
-        if result == "failed" and rollback.is_due and rollback.target:
+        if result == "failed" and not step_back.has_acted:
+            result = _replan(run, rollback)
+        if result == "failed" and run.steps_back():
+            if step_back.stopped and step_back.target:
+                _roll_back(run, rollback, step_back.target)
+            step_back.add_to_report(run.report)
+        elif result == "failed" and rollback.is_due and rollback.target:
             if evidence := _reuse_evidence(run):  # a rollback that is refused gathers no newer facts
                 keep_facts(evidence)
-            way = LayoutRun(
-                build_rollback_request(run.request, rollback.target),
-                backend,
-                f"{run.jid}{BACK}",
-                run.started_by,
-            )
-            rollback.carry_out(rollback.target, way, partial(_attempt_rollback, way, run))
-            _report_next(run)
+            _roll_back(run, rollback, rollback.target)
         elif run.has_lost_carrier and (outage := find_outage(run.request, (run.observed, []))):
             run.add_findings(outage.finding, first=True)
             if evidence := _reuse_evidence(run):
@@ -128,6 +126,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
             run.observed = refresh_pillars(run) or run.observed
         return run.verify(already=True)
     unarmed = rollback.check_target(plan)
+    run.step_back.target = run.step_back.target or rollback.target
     if errors(unarmed):
         run.add_findings(*unarmed, first=True)
         return run.ends("refused", format_message("no-way-back"))
@@ -163,6 +162,22 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
 def _is_login_refused(run: LayoutRun) -> bool:
     """Test SSH where the node names will move, unless this is a second plan after steps; report a failure."""
     return run.tests_logins and not run.touched and run.refused(check_logins(run, run.observed))
+
+
+def _replan(run: LayoutRun, rollback: Rollback) -> Result:
+    """Give a failed run a second plan if that may succeed, and return the result."""
+    if run.rounds and not rollback.has_stalled:  # this decision and the rollback's need the loss
+        run.observed = complete_facts(run.request, run.backend, run.observed)
+    if not rollback.has_hurt_writes and run.has_lost_network():
+        return _try_again(run, rollback)
+    return _try_again(run, rollback, "planning-again/etc-pve") if _has_regained_etc_pve(run) else "failed"
+
+
+def _roll_back(run: LayoutRun, rollback: Rollback, target: RollbackTarget) -> None:
+    request = build_rollback_request(run.request, target, run.step_back.stopped)
+    way = LayoutRun(request, run.backend, f"{run.jid}{BACK}", run.started_by)
+    rollback.carry_out(target, way, partial(_attempt_rollback, way, run))
+    _report_next(run)
 
 
 def _attempt_rollback(way: LayoutRun, failed: LayoutRun) -> Result:
@@ -207,7 +222,9 @@ def _try_again(run: LayoutRun, rollback: Rollback, reason: str = "planning-again
 
 def _explain(run: LayoutRun, failed: list[Finding]) -> None:
     """Put what happened, the state that the cluster is in now, and how to go on into the report."""
-    if run.has_lost_carrier and run.is_hopeless(run.rounds[-1].step) and run.outage:
+    if run.step_back.has_acted:
+        run.observed = run.backend.gather()[0]
+    elif run.has_lost_carrier and run.is_hopeless(run.rounds[-1].step) and run.outage:
         run.observed, run.stop_findings = run.outage.observation
     elif failed and not step_effects.has_stalled(failed):  # else the cause is known, and HA's watchdog runs
         run.backend.report_progress(format_message("asking-state"))

@@ -54,6 +54,7 @@ from pve_corosync.run.link_ports import close_ports, list_unprotected
 from pve_corosync.run.outage_monitor import OutageMonitor, find_outage, observe_networks
 from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.run import Run
+from pve_corosync.run.step_back import StepBack
 from pve_corosync.run.survey import Purpose, complete_facts, time_writes
 
 #: a callback that allows or forbids a switch of layout. It gets the new request and the latest facts.
@@ -131,6 +132,7 @@ class FailoverRun:
         self.has_awaited_jobs = False
         #: whether the run has had its one chance to sync the nodes that have missed an upgrade.
         self.is_past_sync = False
+        self.step_back = StepBack(self._can_switch)
 
     def run_all(self) -> Report:
         """Run all phases, and return the report."""
@@ -204,11 +206,12 @@ class FailoverRun:
         return failover_report.merge_outcomes(self.outcomes).get(LINKS.key, {})
 
     def _build_input(self, **link_options: Any) -> PhaseInput:
+        own = {"command": self.command, "step_back": self.step_back}
         return PhaseInput(
             request=self.request,
             backend=self.facts,
             txn=self.txn,
-            link_options={"command": self.command} | self.journal_fields | link_options,
+            link_options=own | self.journal_fields | link_options,
             replication_timeout=self.replication_timeout,
         )
 
@@ -334,7 +337,8 @@ class FailoverRun:
         A run switches if its layout turns out not to help. Each switch needs a new ID for its link change
         from ``spare_txns``, so the result is also False once none is left.
         """
-        return bool(self.spare_txns) and (self.request.chooses_layout or self.may_switch is not None)
+        may_choose = self.request.chooses_layout or self.may_switch is not None
+        return may_choose and bool(self.spare_txns) and not self.step_back.has_acted
 
     def _add_alternative(self, outcome: PhaseOutcome, observation: Observation) -> PhaseOutcome:
         """Return the outcome with ``alternative`` set, if another layout suits the observed networks better.
@@ -363,6 +367,15 @@ class FailoverRun:
         self.guard = write_guards.find_guard(self.request, self.facts.observed) or self.guard
 
     def _stop(self, outcome: PhaseOutcome) -> None:
+        # A lossy path may pass the writes of the link change by luck, and stall those of a later phase.
+        is_in_doubt = outcome.outage or (outcome.phase is LINKS and outcome.report["result"] == "failed")
+        if (
+            is_in_doubt
+            and not self.step_back.has_acted
+            and self.step_back.check(Run(self.request, self.facts))
+        ):
+            self.step_back.add_to_report(outcome.report)
+            self.facts.gather()
         self._record(outcome)
         self.is_abandoned = any(earlier.has_lost_network for earlier in self.outcomes)
 

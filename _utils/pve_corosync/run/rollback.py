@@ -11,7 +11,7 @@ Four things can start a rollback:
 
 1. The link change fails, and nodes have lost quorum or the new network does not pass writes. :mod:`.apply`
    asks :attr:`Rollback.is_due`, and then restores the links with :meth:`Rollback.carry_out`. A masterless run
-   calls ``carry_out`` from ``masterless.layout_change``.
+   calls ``carry_out`` from ``masterless.layout_change``. Both also roll back after :mod:`.step_back`.
 2. The new network fails in a later phase, when the node names may have moved too. The loop in
    :mod:`.failover` then restores links, names, certificates and services. The :class:`Rollback` of the link
    change is gone by then, so the loop reads the target from a write guard's record (:mod:`.write_guards`).
@@ -185,6 +185,8 @@ class Rollback:
         run = self.run
         lost = self.find_lost_quorum()
         cause = format_message("why-back/writes" if self.has_hurt_writes else "why-back", lost=lost)
+        if run.step_back.stopped:
+            cause = format_message("why-back/join", nodes=run.step_back.stopped)
         run.backend.warn(format_message("going-back", target=describe_target(target), cause=cause))
         run.backend.write_journal("going back", layout=target.layout, lost=lost)
         rollback_run.by = run.by
@@ -299,8 +301,14 @@ def describe_target(target: RollbackTarget) -> str:
     return target.layout if target.is_in_pillar else format_message("previous-links", layout=target.layout)
 
 
-def build_rollback_request(request: AnyRequest, target: RollbackTarget) -> AnyRequest:
-    """Return a copy of a run's request that leads to the rollback's target, and keeps no backup link."""
+def build_rollback_request(
+    request: AnyRequest, target: RollbackTarget, stopped: Sequence[str] = ()
+) -> AnyRequest:
+    """Return a copy of a run's request that leads to the rollback's target, and keeps no backup link.
+
+    :param stopped: The nodes that have stepped back.
+    """
+    request = replace(request.with_skipped(stopped), shuts_out=bool(stopped))
     request = replace(request, config=target.config, backup=BackupPolicy.NONE, is_rollback=True)
     return request.with_layout(target.layout)
 

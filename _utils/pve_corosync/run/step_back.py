@@ -1,0 +1,139 @@
+"""Stepping back: nodes leave again if no node can write after a run has connected them to a majority.
+
+No test can predict that a path will lose packets, so the run checks the effect. It needs no diagnosis: the
+nodes had no quorum before, and they are started again if their stop does not help. Until the stop, nothing
+here waits for these nodes, because Salt and SSH may use the bad path too.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Collection
+
+from pve_corosync.cluster import majority, response_schemas
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import quality, reach
+from pve_corosync.cluster.writes import HANGING_S
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.plan.plan import Step
+from pve_corosync.plan.rollback_target import RollbackTarget
+from pve_corosync.report import Report
+from pve_corosync.run.run import Outage, Run
+from pve_corosync.run.survey import WAIT_S, complete_facts
+
+#: the least seconds without a write that count as a stall. pmxcfs may refuse writes for 7 s after a join.
+STALL_S = 10.0
+#: the least seconds that a test write gets. Over a slow path that still works, it can take 5 s.
+WRITE_S = 6.0
+#: the seconds to wait for a node's stop or start. Over a lossy path, the call can be that late.
+ORDER_S = 30.0
+_TEST = {"can_write! reaches_arbiter": response_schemas.flag, "reaches": [response_schemas.text]}
+
+
+class StepBack:
+    """Checks a majority's writes while one command connects other nodes to it, and stops those nodes.
+
+    :param can_switch: Returns whether the command may go on with another layout after a failed step.
+    """
+
+    def __init__(self, can_switch: Callable[[], bool] = lambda: False):
+        self.can_switch = can_switch
+        #: the cluster before the command's first change, the nodes that could write then, and the others.
+        self.before: Cluster | None = None
+        self.members: list[str] = []
+        self.joiners: list[str] = []
+        #: the configuration to which the members roll back after the stop, if any.
+        self.target: RollbackTarget | None = None
+        #: since when no write is known, on the run's clock; None until a step or a start has begun.
+        self.unproven_since: float | None = None
+        self.has_acted = False
+        #: the nodes whose Corosync has been stopped, and not started again.
+        self.stopped: list[str] = []
+
+    def remember(self, cluster: Cluster, nodes: Collection[str]) -> None:
+        """Note the majority, and which of these nodes may join it. Only the command's first call counts."""
+        if self.before is None:
+            self.before, self.members = cluster, majority.find_majority(cluster)
+            outsiders = [name for name in nodes if name in cluster.answered and name not in self.members]
+            self.joiners = outsiders if self.members else []
+
+    @property
+    def stall_s(self) -> float:
+        return max(STALL_S, 2 * self.before.token() / 1000) if self.before else STALL_S
+
+    def restart_clock(self, run: Run, step: Step | None = None) -> None:
+        """Count the time without a write from now: a step or a start begins, or a write has passed.
+
+        A step that blocks a link stops the writes on purpose, so its time counts from after that.
+        """
+        delay_s = max(step.block["after_s"].values()) + HANGING_S if step and step.block else 0
+        self.unproven_since = run.backend.elapsed() + delay_s
+
+    def prefers_other_plan(self, run: Run, outage: Outage | None) -> bool:
+        """Return whether the run goes on after an outage, and a stable network can connect all its nodes."""
+        if not self.joiners or not outage or not (outage.spares_layout or self.can_switch()):
+            return False
+        view = reach.view_networks(run.request.view(outage.observation[0]))
+        return view.cluster.answered.keys() >= {*run.request.nodes} and any(map(view.is_up, view.pairs))
+
+    def check(self, run: Run, may_wait: bool = True) -> bool:
+        """Stop the joiners if the majority cannot write; return whether this command has stopped them.
+
+        :param may_wait: Whether to wait for the end of the time limit even if that is far off.
+        """
+        if self.has_acted or not (self.before and self.joiners) or self.unproven_since is None:
+            return self.has_acted
+        left = self.unproven_since + self.stall_s - run.backend.elapsed()
+        if left > HANGING_S and not may_wait:
+            return False
+        tests = self._try_writes(run, max(WRITE_S, left))
+        if any(test["can_write"] for test in tests.values()):
+            self.restart_clock(run)
+        elif majority.has_quorum_alone(self.before, tests):
+            self._stop_joiners(run)
+        return self.has_acted
+
+    def _stop_joiners(self, run: Run) -> None:
+        self.has_acted = True
+        self.stopped = self.joiners  # a node may have stopped although its answer is lost
+        self.order(run, "stop")
+        if self.target and self._has_own_fault(run):
+            return  # only the rollback brings the writes back
+        tests = self._try_writes(run, 1.5 * self.stall_s)
+        if tests and not any(test["can_write"] for test in tests.values()):
+            self.stopped = self.order(run, "start")
+
+    def _has_own_fault(self, run: Run) -> bool:
+        """Return whether Corosync sends on an unstable path within the majority."""
+        observed = complete_facts(
+            run.request.with_skipped(self.stopped), run.backend, run.backend.gather()[0]
+        )
+        return any({*ends} <= {*self.members} for ends in quality.list_disturbing_paths(observed))
+
+    def _try_writes(self, run: Run, seconds: float) -> dict[str, majority.WriteTest]:
+        call, wait = _encode(seconds=seconds), seconds + run.settings["gather_timeout"] + WAIT_S
+        answers = run.backend.call_nodes(self.members, "corosync.try_write", call, wait, grace=WAIT_S)
+        tests = {name: response_schemas.checked(row.get("return"), _TEST)[0] for name, row in answers.items()}
+        return {name: test for name, test in tests.items() if test}
+
+    def order(self, run: Run, action: str, **more: str | None) -> list[str]:
+        """Call ``corosync.step_back`` on the stopped nodes, and return those on which it has failed."""
+        text = format_message(f"step-back/{action}", nodes=self.stopped)
+        run.backend.warn(text)
+        errors = run.ask(self.stopped, "corosync.step_back", _encode(action=action, **more), ORDER_S)[1]
+        run.backend.write_journal("stepping back", text=text, errors=errors)
+        return sorted(errors)
+
+    def describe(self) -> Finding:
+        return found("stepped-back", "" if self.stopped else "in-vain", nodes=self.stopped or self.joiners)
+
+    def add_to_report(self, report: Report) -> None:
+        """Make the stop the summary and the first finding of a failed report."""
+        item = self.describe()
+        report["summary"] = item["text"]
+        report["findings"] = [item, *(row for row in report["findings"] if row["code"] != item["code"])]
+
+
+def _encode(**request: object) -> dict[str, str]:
+    return {"request": json.dumps(request).encode().hex()}

@@ -1,0 +1,266 @@
+"""A node whose join stalls a majority leaves again, by every way in, and never at the cost of quorum."""
+
+import contextlib
+
+import pytest
+from pve_corosync.cluster.ha import SAFE_LOSS
+
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import build_world
+from tests.support.simulator.failback_site import FAILOVER, list_codes, run
+from tests.support.simulator.protected_cluster import generate_pillar
+from tests.support.simulator.second_fault import Fault, Stalls, list_writers
+
+pytestmark = pytest.mark.slow
+
+CHECK, STEP, STEP_BACK = "salt-run corosync.watch_look", "corosync.step", "corosync.step_back"
+CONSOLE = "salt-call --local corosync.failover"
+MAJORITY, ALL = ["pve1", "pve2"], ["pve1", "pve2", "pve3"]
+#: the most seconds without a write.
+LIMIT_S = 30
+
+
+@contextlib.contextmanager
+def open_world(start="guide/3/generated"):
+    with build_world(Sequence.parse(start)) as world:
+        world.nodes.sleep(600)
+        yield world
+
+
+@contextlib.contextmanager
+def open_cut_cable(start="guide/3/generated"):
+    """The last node has lost its only link, and the others can write."""
+    with open_world(start) as world:
+        *others, last = world.running
+        world.sim.dead = {("private", last, peer) for peer in others}
+        world.settle()
+        assert list_writers(world) == others
+        yield world
+
+
+@contextlib.contextmanager
+def open_lossy_return():
+    """pve3 has missed a failover. Its path to the others loses packets, and no UDP test can show that."""
+    with open_world() as world:
+        world.power_off("pve3")
+        world.sim.dead = {"private"}
+        world.settle()
+        assert run(world, f"{FAILOVER} skip=pve3")["retcode"] == 0
+        world.sim.close_test_ports("public")
+        world.sim.lose("public", 30, "pve3")
+        world.boot("pve3")
+        world.settle()
+        world.nodes.sleep(600)
+        assert list_writers(world) == MAJORITY
+        yield world
+
+
+def lose_public(node="pve3"):
+    return lambda world: world.sim.lose("public", 30, node)
+
+
+def rejoin(world, more=""):
+    return world.type(f"salt-call --local corosync.apply rejoin=True {more}", ["pve3"])[0]
+
+
+def is_stopped(world, node="pve3"):
+    return not world.sim.daemons[node].runs
+
+
+def reboot(world):
+    world.power_off("pve3")
+    world.boot("pve3")
+    world.settle()
+
+
+@pytest.mark.parametrize("node", ["pve3", None], ids=["one cable", "all cables"])
+@pytest.mark.parametrize("command", [CHECK, FAILOVER, "salt-run corosync.apply degraded"])
+def test_a_failover_steps_back_if_the_spare_network_turns_lossy(command, node):
+    with open_cut_cable() as world:
+        world.pillar["watch"] = {"failover": "auto"}
+        links = world.sim.daemons["pve1"].links
+        Fault(world, STEP, lose_public(node))
+        stalls = Stalls(world)
+        assert run(world, command)["retcode"] == 1
+        assert list_writers(world) == MAJORITY and is_stopped(world)
+        assert world.sim.daemons["pve1"].links == links
+        for _ in range(3):
+            world.nodes.sleep(600)
+            run(world, CHECK)
+            world.highstate("pve3")
+        reboot(world)
+        run(world, CHECK)
+        assert list_writers(world) == MAJORITY and world.called.count(STEP) > 0
+        assert stalls.longest_s <= (LIMIT_S if node else SAFE_LOSS)
+
+        world.sim.repair("private")
+        world.sim.repair("public")
+        world.settle()
+        for _ in range(2):
+            world.nodes.sleep(600)
+            run(world, CHECK)
+        assert list_writers(world) == ALL
+
+
+def test_a_failover_over_a_sound_network_stops_no_node():
+    with open_cut_cable() as world:
+        assert run(world, FAILOVER)["retcode"] == 0
+        assert list_writers(world) == ALL and STEP_BACK not in world.called
+
+
+def test_a_third_network_is_preferred_to_stepping_back():
+    with open_cut_cable("guide, migration network/3/bare") as world:
+        Fault(world, STEP, lambda world: world.sim.lose("bulk", 30, "pve3"))
+        stalls = Stalls(world)
+        assert run(world, FAILOVER)["retcode"] == 0
+        assert list_writers(world) == ALL and stalls.longest_s <= LIMIT_S
+
+
+def test_a_loss_that_filters_hide_stalls_the_majority_only_once():
+    with open_world("minimum/3/generated") as world:
+        world.pillar.update(generate_pillar(world, protect=True))
+        assert run(world, "salt-run corosync.apply")["retcode"] == 0
+        world.sim.limit_echoes("ring0", 100)
+        world.sim.close_test_ports("ring0")
+        world.sim.dead = {"lan"}
+        world.settle()
+        world.nodes.sleep(60)
+        world.sim.lose("ring0", 5, "pve3")
+        world.settle()
+        stalls = Stalls(world)
+        assert "stepped-back" in list_codes(run(world, FAILOVER))
+        assert list_writers(world) == MAJORITY and stalls.longest_s <= LIMIT_S
+        stalls.longest_s = 0
+        world.follow(world.ask_status()["command"])
+        world.highstate("pve3")
+        assert list_writers(world) == MAJORITY and stalls.longest_s == 0
+
+
+@pytest.mark.parametrize("way", ["console", "highstate"])
+def test_a_rejoin_steps_back_and_is_repeated_only_after_the_repair(way):
+    def start(world):
+        if way == "console":
+            return rejoin(world)["retcode"] == 0
+        return all(row["result"] for row in world.highstate("pve3").values())
+
+    with open_lossy_return() as world:
+        world.nodes.service_stop("pve3", "corosync")
+        stalls = Stalls(world)
+        assert not start(world)
+        assert list_writers(world) == MAJORITY and 0 < stalls.longest_s <= LIMIT_S
+        stalls.longest_s = 0
+        assert not start(world) and stalls.longest_s == 0
+        assert "rejoin" not in world.ask_status()["command"]
+        world.sim.repair("public")
+        start(world)
+        assert list_writers(world) == ALL
+
+
+def test_a_forced_rejoin_is_tried_again_and_steps_back_again():
+    with open_lossy_return() as world:
+        assert "stepped-back" in list_codes(rejoin(world))
+        assert "alone-not-started" in list_codes(rejoin(world))
+        assert "stepped-back" in list_codes(rejoin(world, "force=network-unstable"))
+        reboot(world)
+        assert list_writers(world) == MAJORITY
+
+
+def test_the_watch_starts_the_node_again_if_the_others_lose_quorum():
+    with open_lossy_return() as world:
+        world.pillar["watch"] = {"failover": "auto"}
+        rejoin(world)
+        world.sim.repair("public")
+        world.nodes.service_stop("pve2", "corosync")
+        world.settle()
+        for _ in range(3):
+            world.nodes.sleep(10)
+            run(world, CHECK)
+        assert list_writers(world) == ["pve1", "pve3"]
+
+
+@pytest.mark.parametrize("first, second", [("pve1", "pve3"), ("pve3", "pve1")])
+def test_a_failover_on_the_consoles_steps_back(first, second):
+    with open_cut_cable() as world:
+        world.has_master = False
+        world.type(CONSOLE, [first])
+        world.on_change = lambda: lose_public()(world)
+        stalls = Stalls(world)
+        assert "stepped-back" in list_codes(world.type(CONSOLE, [second])[0])
+        reboot(world)
+        assert list_writers(world) == MAJORITY and stalls.longest_s <= LIMIT_S
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        pytest.param(lambda world: world.power_off("pve2"), id="a member goes off"),
+        pytest.param(lambda world: world.stopped_minions.add("pve2"), id="a member is not known to run"),
+        pytest.param(
+            lambda world: world.sim.dead.update((net, "pve1", "pve2") for net in ("private", "public")),
+            id="the members lose each other",
+        ),
+    ],
+)
+def test_no_node_is_stopped_whose_vote_may_be_needed(fault):
+    with open_cut_cable() as world:
+        Fault(world, STEP, lambda world: (lose_public()(world), fault(world)))
+        run(world, FAILOVER)
+        assert STEP_BACK not in world.called and not is_stopped(world)
+
+
+def test_a_node_is_started_again_if_its_stop_does_not_help():
+    with open_cut_cable() as world:
+        Fault(world, STEP, lambda world: setattr(world.sim.daemons["pve1"], "hung", True))
+        world.sim.write_seconds = lambda name: 999 if world.sim.daemons["pve1"].hung else 0
+        report = run(world, FAILOVER)
+        assert world.called.count(STEP_BACK) == 2 and not is_stopped(world)
+        assert report["retcode"] == 1 and not world.nodes.report_facts("pve3").get("stepped_back")
+
+
+@pytest.mark.parametrize("is_arbiter_up", [True, False])
+def test_one_of_two_nodes_is_stopped_only_if_the_qdevice_can_vote_for_the_other(is_arbiter_up):
+    def strike(world):
+        world.sim.lose("public", 30, "pve2")
+        world.sim.arbiters["203.0.113.7"].is_up = is_arbiter_up
+
+    with open_world("guide/2/generated") as world:
+        world.pillar["device"] = world.sim.add_arbiter("203.0.113.7", "arbiter") | {"prefer": "pve1"}
+        assert world.run("corosync.device")["result"] == "done"
+        world.sim.dead = {"private"}
+        world.settle()
+        assert list_writers(world) == ["pve1"]
+        Fault(world, STEP, strike)
+        run(world, FAILOVER)
+        assert is_stopped(world, "pve2") == is_arbiter_up
+        assert list_writers(world) == ["pve1"] * is_arbiter_up
+
+
+@pytest.mark.parametrize("has_two_node", [True, False])
+def test_one_of_two_nodes_is_stopped_only_if_the_other_needs_no_second_vote(has_two_node):
+    with open_world("guide/2/generated") as world:
+        for daemon in world.sim.daemons.values() if has_two_node else ():
+            daemon.cluster = daemon.local = daemon.local.replace("provider:", "two_node: 1\n  provider:")
+            daemon.start(daemon.local)
+        world.settle()
+        world.nodes.service_stop("pve2", "corosync")
+        world.sim.close_test_ports("private")
+        world.sim.lose("private", 30, "pve2")
+        world.settle()
+        world.type("salt-call --local corosync.apply rejoin=True", ["pve2"])
+        assert is_stopped(world, "pve2") == has_two_node
+        assert world.sim.has_quorum("pve1")
+
+
+def test_a_stall_that_begins_after_the_link_change_is_ended_too():
+    with open_cut_cable() as world:
+        Fault(world, "pve_node.names", lose_public())
+        stalls = Stalls(world)
+        assert "stepped-back" in list_codes(run(world, FAILOVER))
+        assert list_writers(world) == MAJORITY and stalls.longest_s <= SAFE_LOSS
+
+
+def test_slow_writes_stop_no_node():
+    with open_cut_cable() as world:
+        Fault(world, STEP, lambda world: setattr(world.sim, "write_seconds", lambda name: 5))
+        run(world, FAILOVER)
+        assert STEP_BACK not in world.called and all(map(world.sim.has_quorum, ALL))
