@@ -330,6 +330,33 @@ def test_a_link_that_comes_late_is_waited_for_where_nodes_answer_late(takes, can
     assert run(backend)["result"] == result
 
 
+def test_a_node_that_restarts_late_is_waited_for_while_the_others_write():
+    backend = failed_over(nodes=("pve1", "pve2", "pve3"), strategy="restart")
+    backend.request = replace(
+        backend.request, layout=backend.request.config.get_layout("degraded"), restart_all=True
+    )
+    backend.takes["corosync.step"] = 3.5
+    carry_out, gather, looks = backend.carry_out, backend.gather, []
+
+    def restart_late(name, step, writer, phase):
+        outcome = carry_out(name, step, writer, phase)
+        if (name, phase) != ("pve3", "restart"):
+            return outcome
+        backend.sim.dead = {(net, "pve3", peer) for net in ("public", "vrack") for peer in ("pve1", "pve2")}
+        return outcome | {"ok": False, "missing": ["not quorate"], "code": "timed-out", "error": "not seen"}
+
+    def join_at_third_look():
+        looks.append(bool(backend.sim.dead))
+        if sum(looks) == 3:
+            backend.sim.dead = set()
+        return gather()
+
+    backend.carry_out, backend.gather = restart_late, join_at_third_look
+    report = run(backend)
+    assert report["result"] == "reached", report
+    assert [[*row["late"]] for row in report["done"] if "late" in row] == [["pve3"]]
+
+
 # ---- a master that is lost, and a run that is to be confirmed
 
 
