@@ -4,6 +4,7 @@ The seeds are fixed, so a failure is a regression; it shows the command that rep
 of new sequences, and INCIDENTS_FIRST their first seed. Of these, only one that breaks a grave rule fails.
 """
 
+import hashlib
 import os
 import warnings
 
@@ -12,10 +13,11 @@ import pytest
 from tests.support.incidents.backups import BACKUP_SEEDS
 from tests.support.incidents.drawing import FIREWALL_SEEDS, NODE_SEEDS, PROTECTED_SEEDS, draw_sequence
 from tests.support.incidents.known_failures import KNOWN_FAILURES
+from tests.support.incidents.one_link import ONE_LINK_SEEDS
 from tests.support.incidents.player import play, shrink
 from tests.support.incidents.power_cuts import POWER_SEEDS
 from tests.support.incidents.rules import GRAVE_RULES
-from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.sequence import DESIGNS, Sequence
 from tests.support.incidents.transcript import Transcript
 
 CI_SEEDS = {
@@ -24,6 +26,7 @@ CI_SEEDS = {
     *POWER_SEEDS[:2],
     *PROTECTED_SEEDS[:7],
     4_000_246,
+    *ONE_LINK_SEEDS[:3],
     *BACKUP_SEEDS[:2],
     *FIREWALL_SEEDS[:2],
 }
@@ -35,6 +38,7 @@ NIGHTLY_SEEDS = {
     *PROTECTED_SEEDS[:60],
     *BACKUP_SEEDS[:40],
     *FIREWALL_SEEDS[:60],
+    *ONE_LINK_SEEDS[:3],
 }
 FIXED_SEEDS = {*range(NODE_SEEDS.stop), *NIGHTLY_SEEDS, *PROTECTED_SEEDS[:500], *FIREWALL_SEEDS[:200]}
 FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", NODE_SEEDS.stop))
@@ -42,6 +46,15 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "consoles leave a black hole one by one, beside a limit on echoes": """home lab/3/bare:
+        the pillar is protected; operator; cable passes 100 echoes a second;
+        lan drops packets above 1450 bytes; the minion of pve2 stops""",
+    "the only spare network fails, and no layout names it": """guide/3/bare:
+        the watch is armed; public fails""",
+    "one node's last link loses packets, and the other link is down": """minimum/3/generated:
+        lan fails; ring0 loses 30 % on pve3; operator""",
+    "one node's link loses packets, and the other link does so everywhere": """minimum/3/generated:
+        lan loses 40 %; ring0 loses 30 % on pve3; operator""",
     "two routed networks are silent, and the first one is down": """
         one link, two spares/3/generated: Proxmox's firewall is on; public is routed; lan is routed;
         public fails; private fails on pve2; the watch checks""",
@@ -458,6 +471,75 @@ def test_a_backup_excuses_neither_heavy_loss_nor_a_missing_mail(monkeypatch, per
     assert play(sequence).rule == rule
 
 
+def test_a_quarter_of_the_new_seeds_begin_with_a_fault_of_the_only_link():
+    def begins_so(sequence):
+        link, *others = DESIGNS[sequence.design].links
+        start = sequence.events[: [*sequence.events, "operator"].index("operator")]
+        return (
+            not others
+            and start[-1:]
+            and start[-1].startswith((f"{link} fails", f"{link} loses", f"{link} drops"))
+        )
+
+    for first in (NODE_SEEDS.stop, 202_701_020_000):
+        sequences = [*filter(begins_so, map(draw_sequence, range(first, first + 200)))]
+        armed = sum("the watch is armed" in sequence.events for sequence in sequences)
+        assert 15 <= armed <= len(sequences) - 15 and len(sequences) >= 50
+    assert all(begins_so(draw_sequence(seed)) for seed in ONE_LINK_SEEDS[:50])
+
+
+@pytest.mark.parametrize("moment", ["after the plan", "before the first step"])
+def test_new_seeds_draw_faults_between_the_facts_of_a_run_and_its_first_step(moment):
+    sequences = map(draw_sequence, range(202_701_020_000, 202_701_020_100))
+    assert sum(moment in str(sequence) for sequence in sequences) >= 15
+
+
+def test_the_fixed_seeds_keep_their_meaning():
+    """A new kind of event belongs into the new seeds, or into a range of its own."""
+    firsts = 0, NODE_SEEDS.start, *(millions * 10**6 for millions in (1, 2, 3, 4, 7, 8))
+    text = "\n".join(str(draw_sequence(first + number)) for first in firsts for number in range(100))
+    assert hashlib.sha256(text.encode()).hexdigest()[:12] == "162524599d52"
+
+
+LOSSY_MINORITY = "guide/3/bare: public fails; private loses 30 % on pve1; operator"
+#: ``{name: (a sound incident, an attribute of the product, its faulty value, what the judge then says)}``
+DEFECTS = {
+    "a hopeless step is not given up": (
+        "guide/3/generated: private fails; private returns with 30 % loss before the first step; operator",
+        "run.step_monitor.StepMonitor.check_step",
+        lambda *_args: None,
+        "time: writes returned only after",
+    ),
+    "the watch waits too long": (
+        "guide/2/generated: the watch is armed; private fails",
+        "watch.suspicion.SECOND_LOOK_S",
+        42,
+        "time: writes returned only after",
+    ),
+    "status does not offer to stop the minority": (
+        LOSSY_MINORITY,
+        "diagnosis.outage.find_stalling_minority",
+        lambda _diagnosis: [],
+        "time: the operator has left writes stopped",
+    ),
+    "a node with a sound path is stopped": (
+        LOSSY_MINORITY,
+        "diagnosis.outage.find_stalling_minority",
+        lambda _diagnosis: ["pve2"],
+        "no harm: pve2 lost quorum",
+    ),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", DEFECTS)
+def test_the_judges_of_time_and_harm_see_a_defect(monkeypatch, name):
+    text, attribute, value, broken = DEFECTS[name]
+    assert not play(Sequence.parse(text))
+    monkeypatch.setattr(f"pve_corosync.{attribute}", value)
+    assert str(play(Sequence.parse(text))).startswith(broken)
+
+
 def test_a_sequence_is_read_as_it_is_written():
-    for sequence in map(draw_sequence, range(50)):
+    for sequence in map(draw_sequence, [*range(50), *ONE_LINK_SEEDS[:50]]):
         assert Sequence.parse(str(sequence)) == sequence

@@ -7,38 +7,50 @@ from tests.support.incidents import pillar_mistakes
 from tests.support.incidents.absences import add_absence
 from tests.support.incidents.backups import BACKUP_SEEDS, add_backups
 from tests.support.incidents.conditions import add_conditions, add_firewall
+from tests.support.incidents.early_faults import add_early_faults
 from tests.support.incidents.instability import add_instability
 from tests.support.incidents.lossy_links import FIRST_SEED, add_lossy_links
 from tests.support.incidents.node_faults import draw_node_fault
+from tests.support.incidents.one_link import ONE_LINK_DESIGNS, ONE_LINK_SEEDS, begin_with_outage
 from tests.support.incidents.power_cuts import POWER_SEEDS, draw_power_cut
 from tests.support.incidents.sequence import DRAWN_DESIGNS, Sequence
 from tests.support.simulator.network_designs import PILLARS
 
-#: the seeds that draw a fault in a node; of the later ones, every fifth does.
+#: the seeds that draw a fault in a node; of the later ones, every fifth does, unless it has one link.
 NODE_SEEDS = range(550, 650)
 #: the seeds that all begin with the pillar of ``protect=True``, whose failover keeps both links.
 PROTECTED_SEEDS = range(4_000_000, 5_000_000)
 #: the seeds that all begin with Proxmox's firewall.
-FIREWALL_SEEDS = range(BACKUP_SEEDS.stop, 9_000_000)
+FIREWALL_SEEDS = range(BACKUP_SEEDS.stop, ONE_LINK_SEEDS.start)
+
+
+def is_new(seed):
+    """Return whether a seed is in no range with fixed ones, so that its meaning may change."""
+    return NODE_SEEDS.stop <= seed < FIRST_SEED or seed >= ONE_LINK_SEEDS.stop
+
+
+def has_one_link(seed):
+    """Return whether a seed begins with a fault of the only link. Every fourth new one does."""
+    return seed in ONE_LINK_SEEDS or (is_new(seed) and seed % 4 == 2)
 
 
 def is_protected(seed):
     """Return whether a seed draws that pillar. Every second new one does; the others keep their meaning."""
-    is_new = NODE_SEEDS.stop <= seed < FIRST_SEED or seed >= PROTECTED_SEEDS.stop
-    return seed in PROTECTED_SEEDS or (is_new and seed % 2 == 1)
+    is_mixed = is_new(seed) or PROTECTED_SEEDS.stop <= seed < FIREWALL_SEEDS.stop
+    return seed in PROTECTED_SEEDS or (is_mixed and seed % 2 == 1)
 
 
 def has_firewall(seed):
-    """Return whether a seed draws Proxmox's firewall. Every third new one does, and no other fixed one."""
-    is_new = NODE_SEEDS.stop <= seed < FIRST_SEED or seed >= FIREWALL_SEEDS.stop
-    return seed in FIREWALL_SEEDS or (is_new and seed % 3 == 0)
+    """Return whether a seed draws Proxmox's firewall. Every third does that is new, or has one link."""
+    return seed in FIREWALL_SEEDS or ((is_new(seed) or has_one_link(seed)) and seed % 3 == 0)
 
 
 def draw_sequence(seed):
     """Return a sequence of 4 to 10 events, besides the operator's responses."""
     rng = random.Random(seed)
-    name = rng.choice(sorted(DRAWN_DESIGNS))
-    design = DRAWN_DESIGNS[name]
+    designs = ONE_LINK_DESIGNS if has_one_link(seed) else DRAWN_DESIGNS
+    name = rng.choice(sorted(designs))
+    design = designs[name]
     unlinked = [network for network in design.networks if network not in design.links]
     routed = rng.choice(unlinked) if unlinked and rng.random() < 0.25 else ""
     spares = design.unused if len(design.networks) > 2 else ()
@@ -53,15 +65,19 @@ def draw_sequence(seed):
         return pillar_mistakes.draw_mistakes(sequence, seed)
     if seed in POWER_SEEDS:
         return add_conditions(draw_power_cut(sequence, seed), seed)
-    if seed in NODE_SEEDS or (seed >= NODE_SEEDS.stop and seed % 5 == 0):
+    if seed in NODE_SEEDS or (seed >= NODE_SEEDS.stop and seed % 5 == 0 and not has_one_link(seed)):
         sequence = draw_node_fault(sequence, seed)
     else:
         sequence = add_absence(add_instability(sequence, seed), seed)
+        if is_new(seed) or has_one_link(seed):
+            sequence = add_early_faults(sequence, seed)
+    if has_one_link(seed):
+        sequence = begin_with_outage(sequence, seed)
     sequence = add_conditions(sequence, seed)
     if is_protected(seed):
         events = "the pillar is protected", "operator", *sequence.events
         sequence = dataclasses.replace(sequence, events=events, uncabled="")
-    else:
+    elif not has_one_link(seed):
         sequence = add_lossy_links(sequence, seed)
     if has_firewall(seed):
         sequence = add_firewall(sequence, seed)

@@ -1,7 +1,7 @@
 """Events in which a network loses some of its packets, and what must hold then.
 
 no harm    Nothing makes writes stall, or slow ones hang. Nothing moves names, migration or replication from a
-           sound network onto an unstable one.
+           sound network onto an unstable one. A minority whose bad path stalls the rest may lose quorum.
 stability  If a sound network connects the nodes, their writes do not stall, Corosync prefers no link that
            flaps, and their traffic is on a sound network.
 
@@ -73,12 +73,40 @@ class StabilityJudge(Judge):
     def accept_state(self):
         super().accept_state()
         self.waits = {name: self.sim.network_seconds(name) for name in self.quorate}
+        self.bad_paths = self._list_bad_paths()
+
+    def _list_bad_paths(self):
+        """Return the pairs of nodes with quorum between which Corosync sends on an unstable network."""
+        pairs = itertools.permutations([name for name in self.quorate if self.waits[name]], 2)
+        paths = [(self.sim.rank_connected(*pair)[:1], pair) for pair in pairs]
+        return [pair for used, pair in paths if not all(self.sim.is_sound(net, *pair) for net in used)]
+
+    def _list_stalling_minority(self):
+        """Return the nodes that have just lost quorum, if their bad paths have stalled the rest.
+
+        The rest must have kept quorum, and have sound links to each other.
+        """
+        sim, rest = self.sim, list_quorate(self.sim)
+        lost = [name for name in self.quorate if name not in rest]
+        if not lost or len(rest) <= len(lost):
+            return []
+        for pair in itertools.combinations(rest, 2):
+            if not any(sim.is_sound(net, *pair) for net in sim.rank_connected(*pair)):
+                return []
+        return [name for name in lost if any((name, peer) in self.bad_paths for peer in rest)]
+
+    def judge_stall(self, waits, is_foreseeable):
+        """:param waits: the seconds that a write took before, of each node on which it takes longer now."""
+        if is_foreseeable:
+            raise BrokenRule("no harm", f"writes now stall on {', '.join(waits)}")
 
     def check_harm(self, spares_quorum=True):
         waits, routes = self.waits, self.routes
+        minority = self._list_stalling_minority()
+        self.quorate = [name for name in self.quorate if name not in minority]
         super().check_harm(spares_quorum)
-        if spares_quorum and (stalled := [name for name in waits if self.waits[name] > waits[name]]):
-            raise BrokenRule("no harm", f"writes now stall on {', '.join(stalled)}")
+        if stalled := {name: before for name, before in waits.items() if self.waits.get(name, 0) > before}:
+            self.judge_stall(stalled, is_foreseeable=spares_quorum)
         for user, pair, old, new in self.list_moves(routes):
             if self.sim.is_steady(old, *pair) and not self.sim.seems_sound(new, *pair):
                 raise BrokenRule("no harm", f"{user} of {'-'.join(pair)} moved onto {new}, which is unstable")

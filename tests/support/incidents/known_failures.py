@@ -115,18 +115,6 @@ KNOWN_FAILURES = {
         "quorum: none on pve1, though public connects all",
         "The others have quorum, and status names the repair. It does not skip a node that answers.",
     ),
-    "consoles leave a black hole one by one, beside a limit on echoes": KnownFailure(
-        """home lab/3/bare: the pillar is protected; operator; cable passes 100 echoes a second;
-        lan drops packets above 1450 bytes; the minion of pve2 stops""",
-        "no harm: writes now stall on pve1, pve2, pve3",
-        "Each console changes only its node. The writes, which had stalled before, pass during its step, "
-        "and for good after the last console.",
-        faults=(
-            "cable passes 100 echoes a second",
-            "lan drops packets above 1450 bytes",
-            "the minion of pve2 stops",
-        ),
-    ),
     "the last network fails in the first step of a failover beside a skipped member": KnownFailure(
         """home lab/3/generated: the pillar is protected; operator; the pillar skips pve3; lan fails;
         cable fails after change 1; operator""",
@@ -214,5 +202,15 @@ KNOWN_FAILURES = {
             "the master is cut off",
             "lan fails",
         ),
+    ),
+    "one node's only link loses packets under the watch, and the spare network is down": KnownFailure(
+        "guide/3/bare: the watch is armed; public fails; private loses 30 % on pve1",
+        "time: the watch has left writes stopped, though private is sound between pve2, pve3",
+        "The watch does not stop Corosync on a minority. Status shows that command.",
+    ),
+    "one node falls back to a black hole that the watch has left": KnownFailure(
+        "guide/3/generated: the watch is armed; private drops large packets; public fails on pve3",
+        "time: the watch has left writes stopped, though public is sound between pve1, pve2",
+        "The watch does not stop Corosync on a minority.",
     ),
 }

@@ -1,5 +1,6 @@
 """Playing a sequence on a world, and shrinking one that breaks a rule."""
 
+import contextlib
 import copy
 import dataclasses
 import functools
@@ -14,6 +15,7 @@ from tests.support.incidents import (
     absences,
     backups,
     conditions,
+    early_faults,
     instability,
     lossy_links,
     node_faults,
@@ -22,12 +24,14 @@ from tests.support.incidents import (
     power_cuts,
     preference,
     watch_duty,
+    write_time,
 )
 from tests.support.incidents.rules import GRAVE_RULES, BrokenRule
 from tests.support.incidents.truth import check_truth
 from tests.support.incidents.watch_duty import WATCH
 from tests.support.incidents.world import LOCK_TTL_S, Killed, build_world
 from tests.support.simulator.simulated_cluster import TwoSides
+from tests.support.simulator.timeline import EVENT_S
 
 #: how many commands the operator types after an event.
 MAX_COMMANDS = 3
@@ -41,8 +45,11 @@ SUBSTITUTE = re.compile(r"(?<=-via-)\w+")
 EDIT_KINDS = ("pillar-changed", "wrong")
 #: how long announced work lasts.
 WORK_HOURS = 2
+#: the command in a note of status that ends a stall at the cost of a minority's quorum.
+STOP = re.compile(r"salt .* service\.stop corosync")
 #: ``{pattern: method of Player}``. The events "after change N" happen during the next run.
 EVENTS = {
+    **early_faults.EVENTS,
     r"(\w+) fails(?: (?:on|between) (\w+)(?: and (\w+))?)?": "fail_network",
     r"(\w+) returns(?: (?:on|between) (\w+)(?: and (\w+))?)?": "repair_network",
     r"(\w+) goes off": "power_off",
@@ -56,6 +63,7 @@ EVENTS = {
     r"the master is (cut off|back)": "connect_master",
     r"(.+) after change (\d+)": "set_trap",
     r"the watch checks": "watch",
+    r"the watch is armed": "arm_watch",
     r"(operator|hasty operator)": "operate",
     r"((?:failover|failback|apply)\b.*)": "type_unasked",
     r"expect (working|restored|refused|settled)": "expect",
@@ -75,6 +83,7 @@ class Player(
     absences.Absences,
     backups.Backups,
     conditions.Conditions,
+    early_faults.EarlyFaults,
     instability.Instability,
     lossy_links.LossyLinks,
     node_faults.NodeFaults,
@@ -91,10 +100,13 @@ class Player(
         self.world = world
         self.sequence = sequence
         self.log = log
-        self.judge = instability.StabilityJudge(world)
+        self.judge = write_time.TimeJudge(world)
         self.calm = node_faults.CalmJudge(world, sequence.uncabled)
         self.trap = None  # (event, changes until it happens)
         self.is_disturbed = False  # the trap has sprung in this event
+        self.is_interrupted = False  # it was Ctrl-C or a kill
+        self.is_watched = False  # the watch checks after each change of the hardware
+        self.has_news = False  # the hardware has changed since the watch last checked
         self.is_untouched = False  # no command has had an effect since the hardware changed
         self.reports = []  # of the last command
         self.last = None  # the last command that changes something: (line, consoles, cluster if it succeeded)
@@ -107,6 +119,7 @@ class Player(
         world.on_change = self._count_change
         world.on_report = self._judge_screen
         world.on_effect = self._judge_effect
+        world.before_call = self.meet_call
 
     def _judge_effect(self):
         self.is_untouched = False
@@ -134,7 +147,7 @@ class Player(
             raise broken[0]
 
     def _respond_at_last(self):
-        self.trap = None
+        self.trap = self.early_trap = None
         self.happen("operator")
 
     def _repair_all(self):
@@ -152,7 +165,8 @@ class Player(
         for name in self.world.sim.daemons:
             self.world.boot(name)
         self._settle()
-        typed = self.operate()
+        with self._judge_time():
+            typed = self.operate()
         if "move_names" in edits and not self.reports[0].get("in_force", True):
             # other links and other names look like a failover by hand, so status guesses no command
             self._type("salt-run corosync.failback")
@@ -172,8 +186,24 @@ class Player(
             self.log("  the nodes roll back", reports)
         self.calm.check()
         self.log(event)
-        self.is_disturbed = False
-        self._dispatch(event)
+        self.is_disturbed = self.is_interrupted = self.has_news = False
+        with self._judge_time():
+            self._dispatch(event)
+            while self.is_watched and self.has_news:
+                self.watch()
+
+    @contextlib.contextmanager
+    def _judge_time(self):
+        """Judge the time at the end of an event, because the other rules name a cause better."""
+        self.judge.breaches.clear()
+        try:
+            yield
+        except BrokenRule as error:
+            if error.rule not in GRAVE_RULES:
+                self.judge.check_stalls()
+            raise
+        self.judge.check_stalls()
+        self.judge.check_time()
 
     def _dispatch(self, event):
         for pattern, method in EVENTS.items():
@@ -184,8 +214,8 @@ class Player(
 
     def _settle(self):
         self.world.settle()
-        self.is_untouched = True
-        self.judge.accept_state()
+        self.is_untouched = self.has_news = True
+        self.judge.accept_fault()
         self.accept_ssh()
         self.calm.observe()
 
@@ -237,15 +267,20 @@ class Player(
         if not self.trap:
             return
         event, changes = self.trap
-        if self.world.is_on_node and event in ("Ctrl-C", "kill", f"{self.world.nodes.own} goes off"):
-            return  # no run goes on without its process
+        if self.would_end_run(event):
+            return
         self.trap = (event, changes - 1) if changes > 1 else None
         if not self.trap:
             self.spring_trap(event)
 
+    def would_end_run(self, event):
+        """Return whether an event would end the process of a run on a node, which cannot be played."""
+        return self.world.is_on_node and event in ("Ctrl-C", "kill", f"{self.world.nodes.own} goes off")
+
     def spring_trap(self, event):
         self.log(f"    now: {event}")
         self.is_disturbed = True
+        self.is_interrupted |= event in ("Ctrl-C", "kill")
         if event == "Ctrl-C":
             raise Interrupted
         if event == "kill":
@@ -258,7 +293,7 @@ class Player(
     def highstate(self, node):
         for name in self.world.running:
             if node in (None, name):
-                with self.judge_preference():
+                with self.judge_preference(), self.judge.count():
                     results = self.world.highstate(name)
                 self.log(
                     f"    {name}: " + " | ".join(row["comment"] for row in results.values() if row["comment"])
@@ -266,9 +301,14 @@ class Player(
                 self.check_warnings(results)
                 self.calm.check()
 
+    def arm_watch(self):
+        """From now on, the watch checks as soon as the hardware has changed."""
+        self.is_watched = self.has_news = True
+
     def watch(self):
         """Have the watch check twice, with the time between that a failback waits for."""
         self.world.pillar["watch"] = WATCH
+        self.has_news = False
         is_begun = (
             self.last and FAILOVER.search(self.last[0]) and (not self.last[2] or "skip=" in self.last[0])
         )
@@ -276,11 +316,7 @@ class Player(
         begun = self.world.nodes.clock
         is_left = self.world.has_master
         for _ in range(2 * self.world.has_master):
-            report = self._type("salt-run corosync.watch_look")[0]
-            if watch_duty.has_stopped_for_outage(self.world, report):  # its process checks again at once
-                calls = len(self.world.calls)
-                self._type("salt-run corosync.watch_look")
-                watch_duty.check_next_run(self.world.called[calls:])
+            report = self._check_in_time(is_on_duty)
             if (
                 is_on_duty
                 and report["result"] == "watch-booting"
@@ -298,6 +334,24 @@ class Player(
                 self._await_loss_mail()
         if is_left:
             self._await_mail(begun + watch_duty.MAIL_S)
+
+    def _check_in_time(self, is_on_duty):
+        """Have the watch check, and check again while writes are due; return the first report."""
+        world = self.world
+        with self.judge.count():
+            report = self._type("salt-run corosync.watch_look")[0]
+            if watch_duty.has_stopped_for_outage(world, report):  # its process checks again at once
+                calls = len(world.calls)
+                self._type("salt-run corosync.watch_look")
+                watch_duty.check_next_run(world.called[calls:])
+            while is_on_duty and not self.is_interrupted and self.judge.is_pressing():
+                if not self.reports[0].get("steps"):
+                    world.nodes.sleep(EVENT_S)
+                self._type("salt-run corosync.watch_look")
+        if is_on_duty and not self.is_interrupted and watch_duty.is_on_duty(world):
+            if self.reports[0]["result"] != "watch-booting":
+                self.judge.require_writes("the watch")
+        return report
 
     def _await_loss_mail(self):
         self.world.nodes.sleep(watch_duty.LOSS_MAIL_S)
@@ -362,6 +416,9 @@ class Player(
             if advice and advice == in_vain and self._can_know(advice[1]):
                 raise BrokenRule("progress", f"{advice[0]} has just changed nothing, and is named again")
             if not advice or advice == in_vain:
+                if len(typed) < MAX_COMMANDS and (stop := self._stop_minority()):
+                    typed.append(stop)
+                    continue
                 break
             if advice[0] in typed[-1:] and not visited.issuperset(advice[1]):
                 visited.update(advice[1])  # one command, typed on further consoles
@@ -383,11 +440,22 @@ class Player(
             elif (codes := self._list_refusals()) and self._can_know(advice[1]):
                 raise BrokenRule("progress", f"{advice[0]} was named, and is refused: {', '.join(codes)}")
             in_vain = advice if before == self._describe_cluster() else None
+        self.judge.require_writes("the operator")
         if self.world.has_master:
             self.world.type("salt-run corosync.fleet")
         self.expect("working")
         self.world.screen_judge.judge_advice()
         return typed
+
+    def _stop_minority(self):
+        """Stop Corosync if writes have stopped, and a note of status offers that; return the command."""
+        for note in self.world.ask_status().get("also", ()) if self.judge.find_chance() else ():
+            if STOP.fullmatch(line := note.strip()):
+                self.log(f"  $ {line}")
+                self.world.type(line)
+                self.reports = []
+                return line
+        return None
 
     def _has_found_silent_network_down(self):
         """Return whether only the port test has refused a failover in an outage, on a routed network's cut.
@@ -488,7 +556,8 @@ class Player(
         self.substitutes.update(SUBSTITUTE.findall(line))
         verdicts = [report.get("verdict") or {} for report in self.reports]
         applies_edit = any(row.get("kind") == "pillar-changed" and row["command"] == line for row in verdicts)
-        with self.judge_preference(line):
+        could_write = write_time.can_majority_write(self.world.sim)
+        with self.judge_preference(line), self.judge.count():
             self.reports = self.world.type(line, consoles)
             self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
         is_away = "apply nominal" in line and self.world.pillar["layout"] != "nominal"
@@ -496,6 +565,8 @@ class Player(
         if ASKING.search(line):
             return self.reports
         if "watch_look" not in line:
+            if could_write and not (self.is_interrupted or self.is_watched or self.is_unseen):
+                self.judge.require_writes(line)
             has_succeeded = not any(report.get("retcode") for report in self.reports)
             self.last = line, consoles, has_succeeded and self._describe_result()
         layouts = [(report.get("decision") or report).get("layout") or "" for report in self.reports]

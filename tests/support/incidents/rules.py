@@ -1,7 +1,8 @@
 """What must hold in an incident. The rules read the simulated cluster, never a report.
 
-no harm   No command, highstate or watch takes quorum from a node. None moves names, migration or replication
-          from a network that works onto one that does not.
+no harm   No command, highstate or watch takes quorum from a node, except from a minority whose bad path
+          stalls the rest. None moves names, migration or replication from a network that works onto one that
+          does not.
 restraint A derived failover moves nothing off a working network that it was not asked to leave. A failover
           that is repeated while all works changes nothing (``player.py``).
 quorum    If a network connects a majority of the nodes, there is quorum. If one connects all running nodes,
@@ -15,7 +16,7 @@ return    When all is repaired, one failback restores every file.
 
 ``instability.py``, ``node_faults.py`` and ``watch_duty.py`` have the rules for unstable networks, for sound
 ones, and for the watch; ``lossy_links.py`` has that for links that count pongs, and ``preference.py`` those
-for the preferred link and the active layout.
+for the preferred link and the active layout. ``write_time.py`` limits the time without a write.
 """
 
 import collections

@@ -73,6 +73,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         self.stopwatches = []  # each is called with the seconds by which the clock is about to advance
         super().__init__(request, sim)
         self.on_step = lambda: None
+        self.before_call = lambda function: None
         self.locked_at = {}
         self.cut = set()  # (network, node, peer) of the paths that are down
         self.failures = collections.Counter()  # how often each was
@@ -220,6 +221,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
     service_restart = service_start
 
     def call(self, name, function, kwarg, args=()):
+        self.before_call(function)
         value = super().call(name, function, kwarg, args)
         if function == "corosync.step":
             self.on_step()
@@ -295,6 +297,8 @@ class Master(master.Master):
 
     def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, grace=None, **_more):  # noqa: PLR0913
         world = self.world
+        if not world.is_killed:
+            world.before_call(fun)
         if arbiters := [row for row in world.sim.arbiters.values() if row.minion in ids]:
             world.nodes.sleep(CALL_S)
             running = [row for row in arbiters if row.is_up]
@@ -325,6 +329,7 @@ class Scenario:
         self.pillar = pillar
         self.nodes = Nodes(build_request(load_config(pillar)), sim)
         self.nodes.on_step = lambda: self.is_on_node and self.on_change()
+        self.nodes.before_call = lambda function: self.is_on_node and self.before_call(function)
         self.nodes.is_called_by_master = lambda: not self.is_on_node
         self.nodes.get_pillar = lambda: self.pillar
         self.pillars = self.nodes.pillars = NodePillars(self)
@@ -347,6 +352,8 @@ class Scenario:
         self.on_change = lambda: None
         self.on_effect = lambda: None
         self.on_report = lambda report: None
+        #: called before the master or a command on a node calls a function of the nodes.
+        self.before_call = lambda function: None
         self.screen_judge = ScreenJudge(self)
 
     @property
