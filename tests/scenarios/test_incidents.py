@@ -63,9 +63,6 @@ MENDED = {
     "a node without quorum keeps a link to one other, and the routed substitute is down": """
         home lab, spare card/3/bare/routed=bulk: bulk fails; lan fails on pve3; operator;
         cable fails on pve2""",
-    "a daemon pauses while the names return to a network that filters": """minimum, migration network/2/bare:
-        leave_lossy_links is on; lan passes 100 echoes a second; lan closes the test ports; lan fails;
-        operator; lan returns; Corosync keeps pausing on pve1 after change 4; failback""",
     "both links flap, and the only sound network is in an edit of the pillar": """guide/2/generated:
         the pillar is protected; operator; public flaps; private flaps; renumber private; private fails""",
     "a node quits on its old file while another has yet to boot": """guide/3/old:

@@ -7,8 +7,9 @@ import re
 from tests.support.incidents.sequence import DESIGNS
 
 #: ``{pattern: method of EarlyFaults}``. A run on a node meets a fault "after the plan" when it stages it.
+#: A fault "before the facts" has lasted for no time when the next command sees it.
 EVENTS = {
-    r"(.+) (after the plan|before the first step)": "set_early_trap",
+    r"(.+) (before the facts|after the plan|before the first step)": "set_early_trap",
     r"(\w+) returns with (\d+) % loss": "return_lossy",
 }
 #: the events that may begin a run, and the share of them that meet such a fault.
@@ -31,7 +32,8 @@ class EarlyFaults:
 
     def meet_call(self, function):
         """Spring the trap if its moment has come with this call of a node's function."""
-        self.is_unseen &= not function.endswith(("corosync.facts", "watch_facts"))
+        is_look = function.endswith(("corosync.facts", "watch_facts"))
+        self.is_unseen &= not is_look
         if not self.early_trap:
             return
         event, moment, earlier = self.early_trap
@@ -39,9 +41,9 @@ class EarlyFaults:
             has_planned = any(data.get("event") == "planned" for _tag, data in self.world.events[earlier:])
             is_due = has_planned or function == "corosync.stage"
         else:
-            is_due = function == "corosync.step"
+            is_due = is_look if moment == "before the facts" else function == "corosync.step"
         if is_due and not self.would_end_run(event):
-            self.early_trap, self.is_unseen = None, True
+            self.early_trap, self.is_unseen = None, not is_look
             self.spring_trap(event)
 
 

@@ -154,6 +154,17 @@ KNOWN_FAILURES = {
         "mail: there has been no quorum for 300 s, and root has only []",
         "No beacon reports here, so the watch sees the outage only at its next check, and counts from there.",
     ),
+    "a daemon begins to pause beside a network that limits echoes and closes the test ports": KnownFailure(
+        """minimum, migration network/2/bare: lan passes 100 echoes a second; lan closes the test ports;
+        Corosync keeps pausing on pve1 before the facts; operator""",
+        "truth: lan is shown as UNSTABLE on pve1, and has no fault",
+        "Corosync logs a pause only at its end, and no UDP test can show that a filter drops the echoes.",
+        faults=(
+            "lan passes 100 echoes a second",
+            "lan closes the test ports",
+            "Corosync keeps pausing on pve1 before the facts",
+        ),
+    ),
     "only one end of a repaired link counts its pongs, behind both filters": KnownFailure(
         """minimum/3/generated: the pillar is protected; operator; ring0 passes 100 echoes a second;
         ring0 closes the test ports; ring0 fails on pve3; lan fails""",
