@@ -96,7 +96,8 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
     failover = advice.failover
     is_live = failover.strategy == "live"
     if not failover.layout or (diagnosis.hung and (not is_live or advice.need == "traffic")):
-        return _advise_without_failover(diagnosis, failover)
+        text, command = _advise_without_failover(diagnosis, failover)
+        return text, replace(command, notes=[*command.notes, *_offer_stop(diagnosis)])
     view = diagnosis.networks
     stalling = absent_members.list_members(view, absent_members.find_stalling(view))
     if not diagnosis.on_node and (silent := [name for name in stalling if name in failover.skip_reasons]):
