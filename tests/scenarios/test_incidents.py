@@ -46,6 +46,9 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a killed run has removed link 0, and the pillar is edited": """guide/2/generated:
+        the pillar wants degraded; operator; public fails; kill after change 1; operator;
+        renumber private unapplied; operator""",
     "consoles leave a black hole one by one, beside a limit on echoes": """home lab/3/bare:
         the pillar is protected; operator; cable passes 100 echoes a second;
         lan drops packets above 1450 bytes; the minion of pve2 stops""",

@@ -21,12 +21,6 @@ class KnownFailure:
 
 
 KNOWN_FAILURES = {
-    "a killed run has removed link 0, and the pillar is edited": KnownFailure(
-        """guide/2/generated: the pillar wants degraded; operator; public fails; kill after change 1;
-        operator; renumber private unapplied; operator""",
-        "restraint: a link moved off private, which works",
-        "No layout can describe links without link 0, so the failover is derived from the edited pillar.",
-    ),
     "a failover is typed on an edited degraded, while nothing is down": KnownFailure(
         """guide/2/generated: the pillar wants degraded; failover; drop_backup private unapplied; failover;
         expect a link on private""",
