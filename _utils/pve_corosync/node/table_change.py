@@ -41,7 +41,7 @@ def describe(rules: Rules) -> dict:
 
 
 def diff(old: bytes, new: bytes) -> str:
-    return conf.diff_changed_lines(*map(firewall_table.outline, (old, new)), NFT_FILE)
+    return conf.diff_changed_lines(firewall_table.outline(old), firewall_table.outline(new), NFT_FILE)
 
 
 def apply(minion: Minion, rules: Rules, now: dict, test: bool = False, seconds: float | None = None) -> dict:
