@@ -154,7 +154,7 @@ def gather_facts(
     table = processes.ProcessTable()
     if running := transfers.find_transfers(table):
         report["transfers"] = [*running.values()]
-    if abandoned := replica_guard.list_abandoned_jobs(running.values()):
+    if node.mounted and (abandoned := replica_guard.list_abandoned_jobs(running.values())):
         report["abandoned_jobs"] = abandoned
     if spoiled := replica_guard.list_spoiled_guests():
         report["spoiled_replicas"] = spoiled
