@@ -143,7 +143,7 @@ def _collect_rule_reasons(cluster: Cluster) -> Iterator[tuple[str, StartReason]]
 
 
 def _check_boot_config(cluster: Cluster, node: Node) -> Iterator[StartReason]:
-    """Yield the problems in a node's boot configuration: units, host name, /etc/hosts and network interfaces."""
+    """Yield the problems in a node's boot configuration: units, host name, hosts file and interfaces."""
     boot = node.next_boot
     context = {"node": node.name, "minion": node.minion or node.name}
     units = boot.get("units") or {}
