@@ -107,7 +107,7 @@ def test_findings_of_a_port_test_match_the_golden_file(written):
     closed = cluster(dead=())
     closed.no_ssh.add("pve2")
     found["no ssh"] = rehearsal.probe(closed.request, closed)["findings"]
-    for fault in ("no_web", "no_sshd", "no_login"):
+    for fault in ("no_web", "no_forwarding", "no_sshd", "no_login"):
         hardened = cluster(dead=())
         setattr(hardened.sim, fault, frozenset({"public"}))
         found[fault] = rehearsal.probe(hardened.request, hardened)["findings"][:1]
