@@ -57,6 +57,8 @@ class StepCall:
         #: the nodes that answered the last poll that they are still running the step
         self.running: set[str] = set()
         self.reported: set[str] = set()
+        #: whether the master may still tell the nodes to give up the step
+        self.may_give_up = False
 
     def execute(self, is_hopeless: Callable[[Collection[str]], bool] | None = None) -> dict[str, StepResult]:
         """Send the step to the nodes, and return ``{node: result}`` once all have ended or the time is over.
@@ -73,6 +75,7 @@ class StepCall:
         number = self.step.number
         call = {"txn": self.txn, "step": self.step.to_dict(), "writer": self.writer, "phase": self.phase}
         poll = {"txn": self.txn, "number": number, "phase": self.phase}
+        self.may_give_up = bool(is_hopeless)
         poll_wait = FIRST_POLL_WAIT_S if is_hopeless else POLL_WAIT_S
         wait = compute_step_timeout(self.step, settings)
         end = backend.elapsed() + wait + settings["outcome_patience"]
@@ -98,8 +101,8 @@ class StepCall:
             if self.running:
                 self._report_once(format_message("still-at-work", nodes=sorted(self.running)))
             poll_wait = POLL_WAIT_S
-            if is_hopeless and self._must_give_up(is_hopeless):
-                is_hopeless = None
+            if is_hopeless and self.may_give_up and self._must_give_up(is_hopeless):
+                self.may_give_up = False
                 self._give_up()
             if self._list_pending() == self._list_unreachable() and self._has_failed_without_writes():
                 break
@@ -113,9 +116,10 @@ class StepCall:
     def _must_give_up(self, is_hopeless: Callable[[Collection[str]], bool]) -> bool:
         if not self.running:
             return False
-        if any(outcome.get("code") == CARRIER_FAILED for outcome in select_outcomes(self.results).values()):
-            return True
-        return not self.idle and is_hopeless(self._list_unreachable())
+        return self._has_node_given_up() or (not self.idle and is_hopeless(self._list_unreachable()))
+
+    def _has_node_given_up(self) -> bool:
+        return any(row.get("code") == CARRIER_FAILED for row in select_outcomes(self.results).values())
 
     def _list_unreachable(self) -> list[str]:
         """Return the nodes without a result that have not answered the last poll."""
@@ -146,11 +150,13 @@ class StepCall:
         """Return the nodes whose result is still awaited.
 
         If the step changes /etc/pve/corosync.conf, and the node that writes that file has failed, no node is
-        awaited any more. The remaining nodes then get an error as their result.
+        awaited any more. The remaining nodes then get an error as their result. But if the step was given up,
+        they must first be told to end it, or the next plan would wait for their deadline.
         """
         pending = [n for n in self.nodes if n not in self.results]
         has_writer_failed = self.writer in self.results and not is_success(self.results[self.writer])
-        if has_writer_failed and self.step.act in ("cluster", "publish"):
+        must_be_told = self.may_give_up and self._has_node_given_up()
+        if has_writer_failed and not must_be_told and self.step.act in ("cluster", "publish"):
             error = StepError(format_message("not-waited-for", writer=self.writer))
             self.results |= dict.fromkeys(pending, error)
             return []
