@@ -276,7 +276,7 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
         return format_message("blocked/code", nodes=diagnosis.without_code), diagnosis.sync_command()
     if diagnosis.keyless:
         return format_message("blocked/key"), diagnosis.accept_key_command()
-    sources = [*_list_vote_sources(diagnosis)] or [(format_message("repair/votes"), Command())]
+    sources = [*_list_vote_sources(diagnosis)] or [(_explain_held_start(diagnosis), Command())]
     text, command = sources[0]
     notes = [*command.notes]
     for other_text, other in sources[1:]:
@@ -285,6 +285,14 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
             notes.append(f"  {other.line}")
         notes += other.notes
     return text, replace(command, notes=notes)
+
+
+def _explain_held_start(diagnosis: Diagnosis) -> str:
+    """Return why a stopped Corosync may not be started, or else only that no failover helps."""
+    for node in diagnosis.stopped_on:
+        if obstacles := rejoin.list_network_obstacles(diagnosis.topology.cluster, node, diagnosis.layout):
+            return format_message("blocked", why=obstacles[0])
+    return format_message("repair/votes")
 
 
 def _offer_unencrypted(

@@ -75,6 +75,15 @@ def test_a_sound_majority_writes_again_after_the_stop_that_status_offers(count, 
         assert site.has_quorum()
 
 
+def test_status_says_why_it_does_not_start_a_node_on_a_lossy_path():
+    with build_site(ONE_NETWORK, 3) as site:
+        site.sim.lose("lan", 30, "pve3")
+        site.world.type(*list_stops(site.status()))
+        verdict = site.status()["verdict"]
+        assert not verdict["command"]
+        assert format_message("no-start-unstable", node="pve3", nodes=["pve1", "pve2"]) in verdict["text"]
+
+
 @pytest.mark.parametrize(("count", "off"), [(2, []), (4, ["pve4"])])
 def test_no_stop_is_offered_that_costs_quorum(count, off):
     with build_site(ONE_NETWORK, count) as site:
