@@ -46,6 +46,13 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a console rejoins its node over a lossy network with closed test ports": """minimum/3/generated:
+        the pillar is protected; operator; ring0 closes the test ports; ring0 loses 30 % on pve3;
+        the master is cut off; lan fails""",
+    "the spare network turns lossy at another node than the one that joins": """guide/3/old:
+        public loses 10 % on pve3 before the first step; private fails on pve1; operator""",
+    "the spare network turns lossy everywhere as the watch reconnects a node": """rented/4/bare:
+        the watch is armed; public returns with 30 % loss before the first step; private fails on pve4""",
     "a killed run has removed link 0, and the pillar is edited": """guide/2/generated:
         the pillar wants degraded; operator; public fails; kill after change 1; operator;
         renumber private unapplied; operator""",
@@ -515,6 +522,18 @@ DEFECTS = {
         "watch.suspicion.SECOND_LOOK_S",
         42,
         "time: writes returned only after",
+    ),
+    "a node that stalls the majority does not step back": (
+        "guide/3/generated: private fails on pve3; public loses 30 % on pve3 before the first step; failover",
+        "cluster.majority.find_majority",
+        lambda _cluster: [],
+        "no harm: writes now stall on pve1, pve2",
+    ),
+    "it steps back too late": (
+        "guide/3/generated: private fails on pve3; public loses 30 % on pve3 before the first step; failover",
+        "run.step_back.STALL_S",
+        40,
+        "no harm: writes were made to stall for",
     ),
     "status does not offer to stop the minority": (
         LOSSY_MINORITY,

@@ -184,29 +184,11 @@ KNOWN_FAILURES = {
             "ring0 loses 10 %",
         ),
     ),
-    "a failover reconnects a node over a network whose loss both filters hide": KnownFailure(
+    "a node has stepped back from a network on which both filters stop every test": KnownFailure(
         """minimum/3/generated: the pillar is protected; operator; ring0 passes 100 echoes a second;
         ring0 closes the test ports; lan fails; ring0 loses 5 % on pve3""",
-        "no harm: writes now stall on pve1, pve2",
-        "No test shows the loss, so nothing refuses the failover. network-faults.md names this limit.",
-        faults=(
-            "ring0 passes 100 echoes a second",
-            "ring0 closes the test ports",
-            "lan fails",
-            "ring0 loses 5 % on pve3",
-        ),
-    ),
-    "a console rejoins its node over a lossy network with closed test ports": KnownFailure(
-        """minimum/3/generated: the pillar is protected; operator; ring0 closes the test ports;
-        ring0 loses 30 % on pve3; the master is cut off; lan fails""",
-        "no harm: writes now stall on pve1, pve2",
-        "A console has only its own lost echoes, and these alone hold no start back. Status shows the loss.",
-        faults=(
-            "ring0 closes the test ports",
-            "ring0 loses 30 % on pve3",
-            "the master is cut off",
-            "lan fails",
-        ),
+        "quorum: none on pve3, though ring0 connects all",
+        "No test can show the repair, so the node rejoins only by force. Status says so.",
     ),
     "one node's only link loses packets under the watch, and the spare network is down": KnownFailure(
         "guide/3/bare: the watch is armed; public fails; private loses 30 % on pve1",
