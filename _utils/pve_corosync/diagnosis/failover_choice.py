@@ -28,7 +28,6 @@ from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.history.journal import find_unfinished_run
 from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.layout import Layout
-from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.report import PastRun
 from pve_corosync.tools import datacenter
 
@@ -300,7 +299,7 @@ class _Choice:
         Return False if the layout's preferred link is on an unstable or slow network while a better network
         exists. Corosync would send on the preferred link, so the other links would not help.
         """
-        preferred = _find_preferred_network(layout)
+        preferred = layout.preferred.network
         if preferred in self.networks.unstable and preferred in self.networks.down:
             return False
         if preferred in self.networks.slow and any(map(self.networks.is_up, self.base.networks)):
@@ -406,8 +405,7 @@ class _Choice:
             return []
         base = self.base
         left = set(self.networks.left)
-        used = {base.primary, *(link.network for link in base.links.values())}
-        avoided = self.down & (used | left)
+        avoided = self.down & (base.used_networks | left)
         avoided |= {usage.network for usage in self.pinned}
         avoided |= self._list_restored(base)
         # No network of the normal layout has failed, so a failback would help. But it would also apply a
@@ -425,7 +423,7 @@ class _Choice:
         # maintenance, and last the ones that are not seen to be up.
         for kept in (doubtful | self.announced | earlier, doubtful | self.announced, doubtful, set()):
             candidates = derived_layouts.derive_layouts(base, avoided | kept)
-            if any(_find_preferred_network(layout) in self.too_slow for layout in candidates):
+            if any(layout.preferred.network in self.too_slow for layout in candidates):
                 candidates += derived_layouts.derive_layouts(base, avoided | kept | self.too_slow)
             for layout in candidates:
                 if self._can_substitute(layout.via):
@@ -455,7 +453,7 @@ class _Choice:
         rank = (
             layout.via in self.suspect,
             layout.via in self.networks.slow,
-            _find_preferred_network(layout) in self.too_slow,
+            layout.preferred.network in self.too_slow,
             self._ends_work(layout),
             not doubtful.issubset(layout.avoids),
             self._leaves_working_network(layout),
@@ -490,11 +488,6 @@ class _Choice:
 
 def _rank_failover(failover: Failover) -> tuple:
     return failover.strategy != "live", len(failover.skip), failover.gaps, not failover.complete
-
-
-def _find_preferred_network(layout: Layout) -> str:
-    ranked = rank_links({number: link.options for number, link in layout.links.items()})
-    return layout.links[ranked[0]].network
 
 
 def _has_data_traffic(usage: Usage) -> bool:

@@ -120,7 +120,7 @@ class Layouts(dict[str, Layout]):
         """
         base = self.base
         layouts = derive_layouts(base, avoided)
-        used = {base.primary, *(link.network for link in base.links.values())}
+        used = base.used_networks
         if layouts and not layouts[0].via and base is not self.home and via in used.difference(avoided):
             return _derive(base, [*layouts[0].avoids], via)
         if base is not self.home:

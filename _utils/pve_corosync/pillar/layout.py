@@ -7,6 +7,8 @@ import json
 from dataclasses import dataclass, field
 from typing import Literal
 
+from pve_corosync.pillar.link_options import rank_links
+
 
 @dataclass(frozen=True)
 class Member:
@@ -97,6 +99,16 @@ class Layout:
     def used_networks(self) -> set[str]:
         """The networks of the links, plus the primary network."""
         return {self.primary, *(link.network for link in self.links.values())}
+
+    @property
+    def ranked(self) -> list[int]:
+        """The numbers of the links, in the order in which Corosync prefers them."""
+        return rank_links({number: link.options for number, link in self.links.items()})
+
+    @property
+    def preferred(self) -> Link:
+        """The link that Corosync uses while all links work."""
+        return self.links[self.ranked[0]]
 
     @property
     def optional(self) -> set[int]:

@@ -104,7 +104,7 @@ def _can_undo(request: Request, copy: dict, key: str) -> bool:
         case ["layouts", name, *_]:
             return name in (layout.name, (layout.base or layout).name)
         case ["nodes", _, "addresses", network]:
-            return network in {layout.primary, *(link.network for link in layout.links.values())}
+            return network in layout.used_networks
         case ["nodes", _, field]:
             return field != "minion"
         case ["failback"]:

@@ -247,12 +247,11 @@ def list_untested(request: Request, observed: Cluster, with_used: bool = False) 
     :param with_used: Whether to include the networks that node names, migration or replication use now.
     """
     view = reach.view_networks(observed.toward(request.layout, request.skip))
-    needed = {request.layout.primary, *(link.network for link in request.layout.links.values())}
     pinged = set[str]().union(*(node.pings for node in view.cluster.members.values()))
     return [
         name
         for name, usage in view.usage.items()
-        if (name in needed or (with_used and usage.has_movable_users))
+        if (name in request.layout.used_networks or (with_used and usage.has_movable_users))
         and view.state(name) is reach.NetworkState.UNKNOWN
         and pinged.isdisjoint(usage.addresses.values())
     ]

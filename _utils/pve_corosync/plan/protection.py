@@ -47,7 +47,7 @@ def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
     """
     plan = ProtectionPlan()
     layout = cluster.layout
-    links = {number: layout.links[number] for number in _rank_links(layout.links)}
+    links = {number: layout.links[number] for number in layout.ranked}
     first = next(iter(links.values())).network
     independent = list_second_links(cluster)
     if spares := independent or list_second_links(cluster, may_share_cards=True):
@@ -75,13 +75,13 @@ def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
 def check_preferred_link(config: ClusterConfig, cluster: Cluster) -> Iterator[Finding]:
     """Yield a warning if the normal layout prefers a public link to a private one."""
     links = cluster.layout.links
-    ranks = _rank_links(links)
+    ranks = cluster.layout.ranked
     number = next((number for number in ranks if not _is_public(cluster, links[number].network)), ranks[0])
     if number == ranks[0]:
         return
     private = links[number].network
     other = config.layouts.get(FAILOVER, cluster.layout)
-    is_reverse = other.links[_rank_links(other.links)[0]].network == other.primary == private
+    is_reverse = other.preferred.network == other.primary == private
     words = {"layout": cluster.layout.name, "failover": FAILOVER}
     public = links[ranks[0]].network
     case = "swap" if is_reverse else ""

@@ -18,7 +18,6 @@ from pve_corosync.cluster.networks.reach import NetworkView, view_networks
 from pve_corosync.cluster.topology import Links, address_sets, links_in
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import join_pairs
-from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.tools import datacenter
 
 
@@ -41,7 +40,7 @@ def find_entered(view: NetworkView) -> dict[str, Role]:
     """
     layout = view.cluster.layout
     entered = {}
-    preferred = layout.links[rank_links({number: link.options for number, link in layout.links.items()})[0]]
+    preferred = layout.preferred
     # The preferred link's network is listed, and so checked for being down, only if it has a link already. A
     # new link needs no such check, because a run tests it before adding it.
     is_linked = bool(view.linked.get(preferred.network))

@@ -14,7 +14,6 @@ from pve_corosync.conf.links import goal_links
 from pve_corosync.corosync_timers import is_slow_to_return
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.rules.entered_networks import find_entered, list_sources
 from pve_corosync.tools.link_log import WINDOW_S
 from pve_corosync.tools.packets import PORTS
@@ -218,7 +217,7 @@ def _would_readmit(view: reach.NetworkView, network: str) -> bool:
     if all(map(traffic.sends_on_all_links, cluster.members.values())):
         return False
     links = cluster.links
-    ranked = rank_links({number: link.options for number, link in links.items()})
+    ranked = cluster.layout.ranked
     pairs = [pair for pair in view.unstable.get(network, ()) if {*pair} <= {*cluster.with_quorum}]
     fallbacks = {view.topology.find_preferred_link(pair) for pair in pairs}
     return any(
@@ -314,7 +313,6 @@ def _is_entered(view: reach.NetworkView, network: str) -> bool:
     if not set(layout.abandoned_addresses).isdisjoint(usage.addresses.values()):
         return False
     links = view.cluster.links
-    preferred = rank_links({number: link.options for number, link in links.items()})[0]
-    if links[preferred].network == network and not _carries_traffic(view, network):
+    if layout.preferred.network == network and not _carries_traffic(view, network):
         return not _stays_bypassed(view, network)
     return not usage.links and any(link.network == network and not link.optional for link in links.values())

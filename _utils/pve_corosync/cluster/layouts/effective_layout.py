@@ -270,7 +270,7 @@ def _rank_kept_last(layout: Layout, links: dict[int, Link]) -> dict[int, Link]:
     kept = {number: link for number, link in links.items() if link.kept}
     configured = {link.network: link.options for link in layout.links.values()}
     abandoned = set(layout.abandoned_addresses)
-    preferred = rank_links({number: link.options for number, link in layout.links.items()})[0]
+    preferred = layout.ranked[0]
     is_displaced = preferred in kept and kept[preferred].network != layout.links[preferred].network
     if not is_displaced and all(
         link.network in configured and abandoned.isdisjoint(link.addresses.values()) for link in kept.values()

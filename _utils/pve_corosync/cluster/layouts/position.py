@@ -141,8 +141,7 @@ def is_active(cluster: Cluster, layout: Layout) -> bool:
 
 def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
     """Return whether all daemons prefer another link than the layout does."""
-    preferred = rank_links({number: link.options for number, link in layout.links.items()})[:1]
-    return _list_preferred_links(cluster, layout).isdisjoint(preferred)
+    return _list_preferred_links(cluster, layout).isdisjoint(layout.ranked[:1])
 
 
 def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> LayoutEvidence | None:
