@@ -46,6 +46,8 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "one node's only link loses packets, and the spare network fails its port test": """guide/3/generated:
+        public fails; private loses 30 % on pve3; operator""",
     "a console rejoins its node over a lossy network with closed test ports": """minimum/3/generated:
         the pillar is protected; operator; ring0 closes the test ports; ring0 loses 30 % on pve3;
         the master is cut off; lan fails""",

@@ -272,7 +272,8 @@ def note_failed_ports(diagnosis: Diagnosis, conclusion: Conclusion) -> Conclusio
     if not diagnosis.layouts.has(name) or not (ages := diagnosis.find_failed_ports(diagnosis.layouts[name])):
         return conclusion
     note = format_message("failed-ports", networks=[*ages], ago=lasting(min(ages.values())))
-    return replace(conclusion, notes=[note, *conclusion.notes], after_repair=[*ages])
+    command = replace(conclusion.command, notes=[note, *conclusion.command.notes])
+    return replace(conclusion, command=command, after_repair=[*ages])
 
 
 def diagnose_blocked_failover(diagnosis: Diagnosis) -> Conclusion | None:

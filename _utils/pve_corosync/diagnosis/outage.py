@@ -126,6 +126,8 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
         ]
         text = format_message("failover/without", way=text, price=skipped)
     notes = _describe_silent_networks(diagnosis, networks)
+    if diagnosis.find_failed_ports(target):  # this failover has to wait for a repair
+        notes += _offer_stop(diagnosis)
     if unreachable := [node for node in failover.skip_reasons if node not in diagnosis.nodes]:
         key = "failover/later-there" if diagnosis.on_node else "failover/later"
         notes += diagnosis.node_command(unreachable, commands.REJOIN).format_note(key, nodes=unreachable)
