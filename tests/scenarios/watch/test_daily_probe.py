@@ -4,6 +4,7 @@ import os
 
 import pytest
 from pve_corosync.adapters import cluster_store
+from pve_corosync.adapters.master_backend import PORT_TEST_S
 from pve_corosync.messages import format_message
 
 from tests.support.simulator.timeline import open_watched_cluster
@@ -191,3 +192,22 @@ def test_the_probe_displaces_no_preview(line):
     with cluster_store.locked(get_folder(world), {"jid": "1", "gives_way": True}, bool):
         assert check(world, after=DAY_S) == 0
     assert check(world) == 1
+
+
+def test_a_node_that_dies_in_the_port_test_holds_the_probe_only_until_the_ports_are_free():
+    with open_watched_cluster("guide/3") as line:
+        world, publish, begun = line.world, line.world.publish, []
+
+        def lose_node(minions, function, *args):
+            events = publish(minions, function, *args)
+            if function == "corosync.facts":
+                world.power_off("pve3")
+            if function == "pve_probe.links":
+                os.utime(f"{get_folder(world)}/watch.lock", (1, 1))
+                begun.append(world.now)
+            return events
+
+        world.publish = lose_node
+        check(world, after=DAY_S)
+
+        assert PORT_TEST_S - 1 < world.now - begun[0] < PORT_TEST_S + 2
