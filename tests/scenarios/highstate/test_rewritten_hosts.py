@@ -1,6 +1,7 @@
 """Another formula, or cloud-init, manages /etc/hosts during a failover."""
 
 import pytest
+from pve_corosync.node import cloud_init
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
@@ -58,3 +59,25 @@ def test_a_failover_that_has_not_moved_the_names_yet_is_resumed_instead(world):
     world.settle()
     world.type("salt-run corosync.apply degraded")
     assert "corosync.failover" in world.type("salt-run corosync.status")[0]["verdict"]["command"]
+
+
+def test_names_that_cloud_init_would_reset_do_not_survive_a_reboot(world):
+    def configure(setting):
+        for name, daemon in world.sim.daemons.items():
+            template = f"{HOME[name]} {{{{fqdn}}}} {{{{hostname}}}}\n"
+            daemon.disk = daemon.disk | {cloud_init.CONFIG: setting, cloud_init.TEMPLATE: template.encode()}
+
+    def list_failed(line):
+        return [row["item"] for row in world.type(line)[0]["checklist"] if not row["ok"]]
+
+    configure(b"manage_etc_hosts: true\n")
+    assert list_failed("salt-run corosync.verify") == [], "the template has the present addresses"
+    world.sim.dead.add("private")
+    world.settle()
+    (report,) = world.type("salt-run corosync.failover")
+
+    assert report["retcode"] == 0 and world.nodes.published() == AWAY
+    assert [row["item"] for row in report["checklist"] if not row["ok"]] == ["next start"]
+    assert any(cloud_init.CONFIG in item["remedy"] for item in report["findings"])
+    configure(b"manage_etc_hosts: false\n")
+    assert list_failed("salt-run corosync.verify degraded") == []

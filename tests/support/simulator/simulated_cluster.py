@@ -28,7 +28,16 @@ from pve_corosync.commands import Console
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
-from pve_corosync.node import data_network, files, firewall_access, link_block, noted_move, ping, runs
+from pve_corosync.node import (
+    cloud_init,
+    data_network,
+    files,
+    firewall_access,
+    link_block,
+    noted_move,
+    ping,
+    runs,
+)
 from pve_corosync.node.trial import TRIAL_S
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
@@ -266,6 +275,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
             facts["open_subnet"] = self.find_open_subnet(name)
         if name in self.sim.daemons:
             facts |= self.sim.report_firewall(name) | self.report_step_back(name)
+            if cloud_init.CONFIG in self.sim.daemons[name].disk:
+                template = self.run_on_node(name, cloud_init.read_hosts_template)
+                facts |= {"hosts_template": template} if template else {}
         if name in self.guards:
             facts["guard"] = dict(self.guards[name].record)
         if name in self.sent:
