@@ -23,6 +23,7 @@ class WriteTest(TypedDict, total=False):
     can_write: bool
     reaches: list[str]  #: the peers to which a link is connected, or whose address on a link answers
     reaches_arbiter: bool
+    busy_cards: list[str]  #: the interfaces that have moved much traffic meanwhile
 
 
 def find_majority(cluster: Cluster) -> list[str]:

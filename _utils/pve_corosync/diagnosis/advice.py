@@ -21,7 +21,7 @@ from typing import Literal
 
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.layouts.position import locate
-from pve_corosync.cluster.quorum_loss import predict_loss
+from pve_corosync.cluster.majority import has_votes
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import CUT_OFF, Failover, Reason, find_skippable
@@ -111,10 +111,12 @@ def find_stalling_minority(diagnosis: Diagnosis) -> list[str]:
     """
     view = diagnosis.networks
     minority = _cover_pairs([*itertools.chain(*view.disturbing.values())], {*diagnosis.nodes})
-    loss = predict_loss(view.cluster, *map(view.cluster.node, minority))
-    if not loss or loss.losers or len(loss.others) < 2:
+    # Count the votes, because the daemons report no membership while the loss keeps changing it.
+    others = [name for name in view.topology.running if name not in minority]
+    has_device = all(view.cluster.node(name).quorum.get("qdevice_votes") for name in others)
+    if len(others) < 2 or not has_votes(view.cluster, others, has_device):
         return []
-    paths = itertools.product(view.disturbing, itertools.combinations(loss.others, 2))
+    paths = itertools.product(view.disturbing, itertools.combinations(others, 2))
     return minority if all(view.is_up(*path) and view.measure(*path) for path in paths) else []
 
 

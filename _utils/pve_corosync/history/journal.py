@@ -30,6 +30,8 @@ DEVICE_PHASE = "quorum device"
 TIMERS_PHASE = "link timers"
 #: the watch rejoins a node that it had skipped in a separate run, which consists of this one phase.
 REJOIN_PHASE = "rejoin"
+#: the same for its stop of a node that stalls the others.
+STOP_PHASE = "stop of Corosync"
 #: the faults that a probe's test of the links measures. ``probe-silent`` is none of them: it says that a node
 #: has tested nothing, as one does that lacks its address.
 MEASURED_FAULTS = ("network-unstable", "port-busy", "port-filtered")
@@ -142,9 +144,9 @@ def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
         phases_of_run = {row["phase"] for row in run.get("phases") or ()}
         if run["result"] == "refused" or is_preview(run) or phases_of_run in ({"probe"}, {LAST_PHASE}):
             continue  # a refused run, a preview, a rehearsal or a mere checklist changes nothing
-        if phases_of_run in ({TIMERS_PHASE}, {REJOIN_PHASE}):
-            # Ignore a run in which the watch only changed ping settings or rejoined a node. It finishes no
-            # earlier run, and the watch itself retries it if it fails.
+        if phases_of_run in ({TIMERS_PHASE}, {REJOIN_PHASE}, {STOP_PHASE}):
+            # Ignore a run in which the watch only changed ping settings, or stopped or rejoined a node. It
+            # finishes no earlier run, and the watch itself retries it if it fails.
             continue
         is_open = results.is_unfinished(run["result"])
         is_old = now - run["begun_at"] > RESUME_WINDOW_S

@@ -16,6 +16,7 @@ mail-subject/unstable | {networks:and} {networks:is|are} unstable
 mail-subject/repaired | {networks:and} {networks:is|are} up again, and the cluster has not failed back yet
 mail-subject/ready | the cluster can fail back
 mail-subject/qemu-ended | {cluster}: the watch has ended a leftover QEMU of VM {guests:and}
+mail-subject/stopped | {cluster}: Corosync was STOPPED on {nodes:and}, because no node could write
 mail-subject/endangered | {cluster}: VM {guests:and} is about to LOSE DATA
 mail-subject/firewall | {cluster}: cluster.fw had lost the entries for the moved node names
 mail/firewall-restored | The watch has restored the entries that keep SSH and the web interface open to the nodes, and closed to their neighbours.

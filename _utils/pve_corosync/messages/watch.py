@@ -58,6 +58,8 @@ timers/changed | the strict ping settings are changed (config_version {version})
 watch-stop | {cause}, so no node can write; stopping Corosync on {nodes:and}
 watch-stop/done | {cause}, and no failover helped. The watch has stopped Corosync on {nodes:and}, so that the other nodes can write. If HA is active on {nodes:and}, it resets {nodes:it|them} within a minute, and restarts {nodes:its|their} HA guests elsewhere
     -> repair the network of {nodes:and}; the watch then starts Corosync there again
+watch-stop/in-vain | {cause}, and no node can write. A stop of Corosync on {nodes:and} did not help, and was undone
+    -> see what to do: {salt-run:corosync.status}
 watch-rejoin | {node} can rejoin; starting its Corosync with the current corosync.conf
 watch-rejoined | {node} is a member again
 watch-synced | {nodes:and} had missed an upgrade of pve-corosync, and now {nodes:has|have} the master's version

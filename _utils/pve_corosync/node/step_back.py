@@ -8,7 +8,7 @@ import time
 from pve_corosync.cluster.majority import WriteTest
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import cluster_file, daemon, files, ping, subprocesses, systemd_timer
-from pve_corosync.tools import corosync, qdevice
+from pve_corosync.tools import corosync, qdevice, system
 
 #: exists from the stop until this node has quorum again; it stays over a boot.
 NOTE = f"{files.STATE_DIR}/stepped-back"
@@ -18,10 +18,13 @@ STOP_S = 3.0
 SYSTEMD_S = 10.0
 #: the seconds for a query of Corosync or the QDevice. A daemon that is forming a membership does not answer.
 QUERY_S = 0.5
+#: the bytes a second from which a card counts as busy. TCP moves far less over a path with heavy loss.
+BUSY_BYTES = 1_000_000
 
 
 def try_write(seconds: float) -> WriteTest:
     """Wait for a write to ``/etc/pve``. If none passes, report what this node's quorum could rest on."""
+    began, before = time.monotonic(), _count_traffic()
     with contextlib.suppress(files.Failed):
         cluster_file.wait_writable(seconds, is_large=True)
         return {"can_write": True}
@@ -36,7 +39,18 @@ def try_write(seconds: float) -> WriteTest:
     reaches = {peer for peer, rows in links.items() if any(row["connected"] for row in rows.values())}
     reaches |= {peer for row in node.configured.values() for peer, at in row.items() if pings.get(at)}
     has_arbiter = qdevice.is_connected(subprocesses.run(qdevice.STATUS_COMMAND, timeout=QUERY_S).out)
-    return {"can_write": False, "reaches": sorted(reaches), "reaches_arbiter": has_arbiter}
+    limit = BUSY_BYTES * (time.monotonic() - began)
+    busy = [card for card, count in _count_traffic().items() if count - before.get(card, count) > limit]
+    return {
+        "can_write": False,
+        "reaches": sorted(reaches),
+        "reaches_arbiter": has_arbiter,
+        "busy_cards": busy,
+    }
+
+
+def _count_traffic() -> dict[str, int]:
+    return system.count_traffic(files.read_text(files.path("/proc/net/dev")))
 
 
 def stop_corosync() -> None:

@@ -28,7 +28,7 @@ STALL_S = 10.0
 WRITE_S = 6.0
 #: the seconds to wait for a node's stop or start. Over a lossy path, the call can be that late.
 ORDER_S = 30.0
-_TEST = {"can_write! reaches_arbiter": response_schemas.flag, "reaches": [response_schemas.text]}
+_TEST = {"can_write! reaches_arbiter": response_schemas.flag, "reaches busy_cards": response_schemas.TEXTS}
 
 
 class StepBack:
@@ -60,7 +60,7 @@ class StepBack:
 
     @property
     def stall_s(self) -> float:
-        return max(STALL_S, 2 * self.before.token() / 1000) if self.before else STALL_S
+        return compute_stall_s(self.before) if self.before else STALL_S
 
     def restart_clock(self, run: Run, step: Step | None = None) -> None:
         """Count the time without a write from now: a step or a start begins, or a write has passed.
@@ -87,20 +87,21 @@ class StepBack:
         left = self.unproven_since + self.stall_s - run.backend.elapsed()
         if left > HANGING_S and not may_wait:
             return False
-        tests = self._try_writes(run, max(WRITE_S, left))
+        tests = try_writes(run, self.members, left)
         if any(test["can_write"] for test in tests.values()):
             self.restart_clock(run)
         elif majority.has_quorum_alone(self.before, tests):
-            self._stop_joiners(run)
+            self.stop_joiners(run)
         return self.has_acted
 
-    def _stop_joiners(self, run: Run) -> None:
+    def stop_joiners(self, run: Run) -> None:
+        """Stop Corosync on the joiners, and start it again if the writes do not return."""
         self.has_acted = True
         self.stopped = self.joiners  # a node may have stopped although its answer is lost
         self.order(run, "stop")
         if self.target and self._has_own_fault(run):
             return  # only the rollback brings the writes back
-        tests = self._try_writes(run, 1.5 * self.stall_s)
+        tests = try_writes(run, self.members, 1.5 * self.stall_s)
         if tests and not any(test["can_write"] for test in tests.values()):
             self.stopped = self.order(run, "start")
 
@@ -111,12 +112,6 @@ class StepBack:
         )
         return any({*ends} <= {*self.members} for ends in quality.list_disturbing_paths(observed))
 
-    def _try_writes(self, run: Run, seconds: float) -> dict[str, majority.WriteTest]:
-        call, wait = _encode(seconds=seconds), seconds + run.settings["gather_timeout"] + WAIT_S
-        answers = run.backend.call_nodes(self.members, "corosync.try_write", call, wait, grace=WAIT_S)
-        tests = {name: response_schemas.checked(row.get("return"), _TEST)[0] for name, row in answers.items()}
-        return {name: test for name, test in tests.items() if test}
-
     def order(self, run: Run, action: str, **more: str | None) -> list[str]:
         """Call ``corosync.step_back`` on the stopped nodes, and return those on which it has failed."""
         text = format_message(f"step-back/{action}", nodes=self.stopped)
@@ -126,13 +121,31 @@ class StepBack:
         return sorted(errors)
 
     def describe(self) -> Finding:
-        return found("stepped-back", "" if self.stopped else "in-vain", nodes=self.stopped or self.joiners)
+        return found(
+            "stepped-back",
+            "" if self.stopped else "in-vain",
+            nodes=self.stopped or self.joiners,
+            is_stopped=bool(self.stopped),
+        )
 
     def add_to_report(self, report: Report) -> None:
         """Make the stop the summary and the first finding of a failed report."""
         item = self.describe()
         report["summary"] = item["text"]
         report["findings"] = [item, *(row for row in report["findings"] if row["code"] != item["code"])]
+
+
+def compute_stall_s(cluster: Cluster) -> float:
+    return max(STALL_S, 2 * cluster.token() / 1000)
+
+
+def try_writes(run: Run, nodes: Collection[str], seconds: float) -> dict[str, majority.WriteTest]:
+    """Give nodes some seconds, but at least :data:`WRITE_S`, for a write; return the answers."""
+    seconds = max(WRITE_S, seconds)
+    call, wait = _encode(seconds=seconds), seconds + run.settings["gather_timeout"] + WAIT_S
+    answers = run.backend.call_nodes(nodes, "corosync.try_write", call, wait, grace=WAIT_S)
+    tests = {name: response_schemas.checked(row.get("return"), _TEST)[0] for name, row in answers.items()}
+    return {name: test for name, test in tests.items() if test}
 
 
 def _encode(**request: object) -> dict[str, str]:

@@ -209,6 +209,12 @@ def has_pending_reload(log: str) -> bool:
     return [line for line in split_lines(log) if line in (SIGNALLED, EXECUTING)][-1:] == [SIGNALLED]
 
 
+def count_traffic(text: str) -> dict[str, int]:
+    """Return ``{interface: bytes received and sent}`` from ``/proc/net/dev``."""
+    rows = re.findall(r"(?m)^ *(\S+): *(\d+)(?: +\d+){7} +(\d+)", text)
+    return {name: int(received) + int(sent) for name, received, sent in rows}
+
+
 def parse_pressure(text: str) -> float | None:
     """Return the percentage of the last 10 s in which some task waited, from a file in ``/proc/pressure``."""
     match = re.match(r"some avg10=(\d+\.\d+)", text)

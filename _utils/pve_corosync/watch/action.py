@@ -1,4 +1,4 @@
-"""Executes a decision of the watch: a failover, a failback, a rejoin or a change of strict ping settings."""
+"""Executes a decision of the watch: a failover or failback, a stop or rejoin, or new ping settings."""
 
 from __future__ import annotations
 
@@ -38,6 +38,7 @@ from pve_corosync.watch import (
     followup,
     mails,
     rejoin,
+    stalling_nodes,
     suspicion,
     timers,
 )
@@ -108,6 +109,8 @@ class WatchAction:
         """
         if decision.node:
             return self._rejoin(decision.node, state, times)
+        if decision.stops:
+            return self._stop([*decision.stops], state, times)
         if decision.timers:
             layout = self.seen.facts.layout or decision.timers.name
             act = self._change_timers(decision, decision.timers, state, times)
@@ -171,6 +174,7 @@ class WatchAction:
             given_up = "ssh" if was_refused else "by-hand"
             findings = [*refused, found("watch-refused", "" if state.goal else given_up, words=words)]
         findings = findings + mails.select_findings(moved)
+        mails.queue_stop(self.kept, moved.get("findings", []))
         if goal:
             self.kept.save(mails.note_move(state, goal, findings))
         return layout, {
@@ -265,10 +269,31 @@ class WatchAction:
         self.keep(state, time.time(), self.seen)
         return self._report_side_run(f"rejoin of {node}", ran, ran["findings"], times)
 
+    def _stop(self, nodes: list[str], state: State, times: dict[str, Any]) -> Report:
+        """Stop Corosync on the nodes that stall the others, and return a report like that of a rejoin."""
+        managed = self.managed
+        request = self.request.with_layout(self.seen.facts.diagnosis.layout.name)
+
+        def run() -> Report:
+            with managed.lock(has_outage=lambda: True):
+                about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
+                return stalling_nodes.StopRun(request, managed).execute(self.seen.facts, nodes, **about)
+
+        ran = salt_master.reported("apply", run, {})
+        self.kept.fire(
+            ran["findings"][0]["code"], decisions.Decision("nothing", ran["findings"][0]).to_dict()
+        )
+        mails.queue_stop(self.kept, ran["findings"])
+        times["links"] = times["way"] = now = time.time()
+        if ran["result"] == "failed":
+            state = dataclasses.replace(state, stop_after=now + stalling_nodes.RETRY_S)
+        self.keep(state, now, self.seen)
+        return self._report_side_run(f"stop of {', '.join(nodes)}", ran, ran["findings"], times)
+
     def _report_side_run(
         self, name: str, ran: Report, findings: list[Finding], times: dict[str, Any]
     ) -> Report:
-        """Return the report of a rejoin or a change of ping settings, with the same keys as a failover's.
+        """Return the report of a stop, a rejoin or a change of ping settings, with a failover's keys.
 
         :param name: What the summary calls the run.
         :param ran: The report that the run itself has returned.

@@ -1,7 +1,7 @@
 """Composes and sends the mails of an armed watch.
 
 A mail has the first paragraph of status. It is sent after a failover or failback, or for a lasting condition
-(``watch.mail_topics``). Only the mails on single VMs and on the daily probe go without status.
+(``watch.mail_topics``). Only the mails on single VMs, a stopped node and the daily probe go without status.
 
 A check only queues the mails, in the cluster's folder on the master. They are handed to a node once the
 watch's lock is free and no run is due, so that no mail delays a failover. The node sends them to root
@@ -198,6 +198,18 @@ def queue_ended_vms(store: WatchStore, ended: list[Finding]) -> None:
 def queue_endangered_vms(store: WatchStore, dangers: list[Finding]) -> None:
     """Queue a mail on the VMs that lose data unless the operator acts."""
     _queue_on_vms(store, "mail-subject/endangered", dangers)
+
+
+def queue_stop(store: WatchStore, findings: list[Finding]) -> None:
+    """Queue a mail if a run of the watch has left Corosync stopped on nodes, because HA may reset them."""
+    for item in findings:
+        if (
+            item["code"] in ("stepped-back", "watch-stop")
+            and item["data"]["is_stopped"]
+            and store.load().senders
+        ):
+            subject = format_message("mail-subject/stopped", cluster=store.name, nodes=item["data"]["nodes"])
+            store.queue_mail(Mail(subject=subject, body=_format(item), key=subject, seconds=SAME_NEWS_S))
 
 
 def _queue_on_vms(store: WatchStore, subject_key: str, findings: list[Finding]) -> None:

@@ -78,7 +78,7 @@ _STATE_SHAPE = {
     },
     "away": {"since!": response_schemas.number},
     "healthy": {"since!": response_schemas.number, "pings": [[response_schemas.number]]},
-    "told lost probe_after": response_schemas.number,
+    "told lost probe_after stop_after": response_schemas.number,
     "last": {"do!": response_schemas.text, "time!": response_schemas.number},
     "failovers unstable": [response_schemas.number],
     "blamed senders move_notes": response_schemas.TEXTS,

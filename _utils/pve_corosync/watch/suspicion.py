@@ -65,7 +65,7 @@ def judge_fault(
     if unstable:
         # Date the fault from when the nodes were asked, and not from their answers, so that the time spent
         # measuring the loss counts towards the ``hold`` seconds that the fault must last.
-        disturbed_s = _measure_disturbance(seen) if fault.kind == "quorum" else 0
+        disturbed_s = measure_disturbance(seen) if fault.kind == "quorum" else 0
         since = asked - min(hold, disturbed_s)
         # A fault that a beacon has seen for long enough normally needs no confirming check. If only hanging
         # writes show it, it does: a pause of one node also causes resent messages and hanging writes.
@@ -168,7 +168,7 @@ def _is_same(before: Suspicion, fault: Fault, marks: list[list], unstable: set[s
     return before.kind == fault.kind and (is_same or not unstable.isdisjoint(before.networks))
 
 
-def _measure_disturbance(seen: WatchedCluster) -> float:
+def measure_disturbance(seen: WatchedCluster) -> float:
     """Return the longest time in seconds for which a beacon has seen lost pings or resent messages on a link.
 
     Only links count that Corosync sends on, and whose network is unstable.

@@ -56,11 +56,9 @@ def test_the_port_is_suspected_if_writes_hang_on_one_node(design_world, nodes):
 @pytest.mark.parametrize(("count", "lossy", "has_ha"), [(3, ["pve2"], False), (5, ["pve4", "pve5"], True)])
 def test_a_sound_majority_writes_again_after_the_stop_that_status_offers(count, lossy, has_ha):
     with build_site(ONE_NETWORK, count) as site:
-        site.pillar["watch"] = {"failover": "auto"}
         for name in lossy:
             site.sim.lose("lan", 10, name)
             site.sim.daemons[name].ha = {"armed": has_ha, "configured": has_ha}
-        assert site.world.run("corosync.watch_look")["result"] == "watch-nothing-left"
         report = site.status()
         assert not report["verdict"]["command"] and site.sim.is_disturbed("pve1")
         price = format_message("unstable/stop/ha", nodes=lossy)
@@ -68,6 +66,7 @@ def test_a_sound_majority_writes_again_after_the_stop_that_status_offers(count, 
         site.world.type(*list_stops(report))
         assert [name for name, daemon in site.sim.daemons.items() if not daemon.runs] == lossy
         assert site.sim.has_quorum("pve1") and not site.sim.is_disturbed("pve1")
+        site.pillar["watch"] = {"failover": "auto"}
         site.world.run("corosync.watch_look")
         assert not site.status()["verdict"]["command"] and not site.sim.is_disturbed("pve1")
         site.sim.repair("lan")

@@ -19,6 +19,11 @@ class StepBackFunctions:
         """The local files that runs have found, and so would back up."""
         return set()
 
+    @functools.cached_property
+    def busy_nodes(self):
+        """The nodes whose cards move much traffic."""
+        return set()
+
     def report_step_back(self, name):
         if step_back.NOTE not in self.sim.daemons[name].disk:
             return {}
@@ -40,7 +45,13 @@ class StepBackFunctions:
         networks = [sim.nets[row[name]] for row in sim.daemons[name].links.values()]
         peers = [peer for peer, daemon in sim.daemons.items() if peer != name and not daemon.off]
         reaches = [peer for peer in peers if any(sim.alive(network, name, peer) for network in networks)]
-        return {"can_write": False, "reaches": reaches, "reaches_arbiter": sim.is_served(name)}
+        cards = [*sim.addresses(name)] if name in self.busy_nodes else []
+        return {
+            "can_write": False,
+            "reaches": reaches,
+            "reaches_arbiter": sim.is_served(name),
+            "busy_cards": cards,
+        }
 
     def corosync_step_back(self, name, request):
         order, daemon = json.loads(bytes.fromhex(request)), self.sim.daemons[name]

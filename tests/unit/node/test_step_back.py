@@ -60,11 +60,26 @@ def test_a_failed_write_reports_the_peers_of_a_running_daemon_that_does_not_answ
     programs["corosync-cmapctl"] = None
     programs["ip "] = json.dumps([])
     programs["corosync-qdevice-tool"] = "State:\t\tConnected\n"
+
+    def count(received):
+        rows = f"    lo: 9{' 0' * 15}\n  eno1:{received} 1 0 0 0 0 0 0 700 1 0 0 0 0 0 0\n"
+        files.ensure_folder(files.path("/proc/net"))
+        files.replace(files.path("/proc/net/dev"), rows.encode())
+
+    def hang(*_args, **_kwargs):
+        count(10**9)
+        raise files.Failed("late")
+
+    count(0)
     with (
-        mock.patch.object(step_back.cluster_file, "wait_writable", side_effect=files.Failed("late")),
+        mock.patch.object(step_back.cluster_file, "wait_writable", hang),
         mock.patch.object(
             step_back.ping, "ping_all", return_value={links["pve2"]: True, links["pve3"]: None}
         ),
     ):
-        evidence = {"reaches": ["pve2"], "reaches_arbiter": True} if state == "active" else {}
+        evidence = (
+            {"reaches": ["pve2"], "reaches_arbiter": True, "busy_cards": ["eno1"]}
+            if state == "active"
+            else {}
+        )
         assert step_back.try_write(1) == {"can_write": False} | evidence

@@ -1,0 +1,128 @@
+"""An armed watch stops the node whose last path stalls all writes, and no node for any other reason."""
+
+import pytest
+from pve_corosync.cluster.ha import SAFE_LOSS
+
+from tests.support.simulator.failback_site import run
+from tests.support.simulator.second_fault import Stalls, list_writers
+
+pytestmark = pytest.mark.slow
+
+MAJORITY, ALL = ["pve1", "pve2"], ["pve1", "pve2", "pve3"]
+STEP_BACK = "corosync.step_back"
+
+
+@pytest.fixture
+def open_last_network(design_world):
+    """Return a function that opens a cluster under an armed watch, whose only spare network is down."""
+
+    def open_world(setup="guide/3/generated", failover="auto"):
+        world = design_world(setup)
+        world.pillar["watch"] = {"failover": failover} if failover else {}
+        world.sim.dead = {"public"}
+        world.settle()
+        world.nodes.sleep(600)
+        return world
+
+    return open_world
+
+
+def check(world, pause_s=0):
+    world.settle()
+    world.nodes.sleep(pause_s)
+    if run(world, "salt-run corosync.watch_look").get("steps") is not None:  # another check follows a run
+        run(world, "salt-run corosync.watch_look")
+
+
+def list_stopped(world):
+    return [name for name in world.running if not world.sim.daemons[name].runs]
+
+
+@pytest.mark.parametrize(("failover", "percent"), [("auto", 30), ("auto", 10), ("degraded", 30)])
+def test_the_node_is_stopped_again_after_its_boot_and_rejoins_after_the_repair(
+    open_last_network, failover, percent
+):
+    world = open_last_network(failover=failover)
+    stalls = Stalls(world)
+    world.sim.lose("private", percent, "pve3")
+    check(world)
+    check(world, 60)
+    assert list_writers(world) == MAJORITY and list_stopped(world) == ["pve3"]
+    assert len(world.nodes.mails) == 1 and "pve3" in world.nodes.mails[0][1]["Subject"]
+
+    world.power_off("pve3")
+    world.boot("pve3")
+    check(world)
+    world.highstate("pve3")
+    check(world, 600)
+    assert list_writers(world) == MAJORITY and stalls.longest_s <= SAFE_LOSS
+
+    world.sim.repair("private")
+    check(world, 60)
+    assert list_writers(world) == ALL
+
+
+def test_two_of_five_nodes_are_stopped(open_last_network):
+    world = open_last_network("guide/5/generated")
+    lose_on("pve4", "pve5")(world)
+    check(world)
+    assert list_writers(world) == ALL and list_stopped(world) == ["pve4", "pve5"]
+
+
+def lose_on(*nodes):
+    return lambda world: [world.sim.lose("private", 30, node) for node in nodes]
+
+
+def pause_watch(world):
+    run(world, "salt-run corosync.watch pause=600")
+
+
+FAULTS = {
+    "a slow disk": [lambda world: world.sim.slow_down(*ALL, seconds=60)],
+    "a paused Corosync": [lambda world: world.sim.keep_pausing("pve3", lambda: world.nodes.clock)],
+    "a full network": [lose_on("pve3"), lambda world: world.nodes.busy_nodes.add("pve3")],
+    "loss on all paths": [lose_on(None)],
+    "loss on two of three nodes": [lose_on("pve2", "pve3")],
+    "a silent minion": [lose_on("pve3"), lambda world: world.stopped_minions.add("pve3")],
+    "a needed vote": [lose_on("pve3"), lambda world: world.power_off("pve2")],
+    "a paused watch": [pause_watch, lose_on("pve3")],
+    "a spare network": [lambda world: world.sim.repair("public"), lose_on("pve3")],
+}
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_no_node_is_stopped_for(open_last_network, fault):
+    world = open_last_network()
+    for strike in FAULTS[fault]:
+        strike(world)
+    for _ in range(2):
+        check(world, 10)
+    assert STEP_BACK not in world.called
+
+
+@pytest.mark.parametrize(("setup", "failover"), [("guide/2/generated", "auto"), ("guide/3/generated", None)])
+def test_no_node_is_stopped_of_two_or_by_an_unarmed_watch(open_last_network, setup, failover):
+    world = open_last_network(setup, failover)
+    world.sim.lose("private", 30, "pve2")
+    check(world)
+    assert STEP_BACK not in world.called
+
+
+def test_a_stop_that_does_not_help_is_undone_and_not_repeated(open_last_network):
+    world = open_last_network()
+    world.sim.lose("private", 30, "pve3")
+    world.sim.slow_down(*ALL, seconds=60)
+    for _ in range(2):
+        check(world, 10)
+    assert world.called.count(STEP_BACK) == 2 and not list_stopped(world) and not world.nodes.mails
+
+
+def test_the_stopped_node_is_started_when_the_others_lose_quorum(open_last_network):
+    world = open_last_network()
+    world.sim.lose("private", 30, "pve3")
+    check(world)
+    world.power_off("pve2")
+    world.sim.repair("private")
+    for _ in range(2):
+        check(world, 10)
+    assert list_writers(world) == ["pve1", "pve3"]
