@@ -33,10 +33,10 @@ class Fault(NamedTuple):
 
 
 class ChasedLab(Lab):
-    """Three nodes and four networks, without a layout for the failover."""
+    """Three nodes and by default four networks, without a layout for the failover."""
 
-    def __init__(self, name, suite, checkout):
-        super().__init__(name, suite, nodes=3, networks=4, checkout=checkout)
+    def __init__(self, name, suite, checkout, networks=4):
+        super().__init__(name, suite, nodes=3, networks=networks, checkout=checkout)
         self.faulty = set()
         self.ready_at = 0
 

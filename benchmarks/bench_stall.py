@@ -1,0 +1,52 @@
+"""``tests/bench stall``: one node's lossy cable stalls all writes, until its Corosync is stopped."""
+
+import os
+import time
+
+from benchmarks.bench_chase import format_seconds, print_profile
+from lab.cluster import wait_for
+from lab.host import REPO
+from lab.network import PUBLIC
+from tests.support import stalling_node
+from tests.support.chased_lab import ChasedLab, Fault
+from tests.support.stalling_node import NODE
+
+#: a failover or a rejoin connects the node. In the other cases its only link turns lossy, and the public
+#: network is worse. In ``dead-spare`` that is silent, so the watch tries it first. ``reboot`` has the time
+#: of the second stall, after the stopped node has booted.
+CASES = ("failover", "rejoin", "cable", "dead-spare", "reboot")
+
+
+def play_case(lab, case):
+    """Play one case on a healthy cluster, and yield the majority's longest time without a write."""
+    if case == "rejoin":
+        lab.salt_run("corosync.watch", "pause=600", check=True)
+        yield stalling_node.play_rejoin(lab)
+        return
+    lab.await_watch()
+    if case != "failover":
+        lab.inject(PUBLIC, Fault("cut", 0, None) if case == "dead-spare" else Fault("loss", 50, NODE))
+    if case == "failover":
+        yield stalling_node.play_failover(lab)
+        return
+    seconds = stalling_node.play_lossy_cable(lab)
+    yield stalling_node.play_reboot(lab) if case == "reboot" else seconds
+    lab.heal("vrack")
+    wait_for(lambda: lab.quorate(NODE), stalling_node.LIMIT_S, every=1, what="the watch's rejoin")
+
+
+def time_stalls(lab, cases, runs, profile=False):
+    """Print a row for each try."""
+    print(f"{'case':<14}{'no write':>9}", flush=True)
+    for case in [*cases] * runs:
+        since = time.time()
+        for seconds in play_case(lab, case):
+            print(f"{case:<14}{format_seconds(seconds)}", flush=True)
+        if profile:
+            print_profile(lab, since)
+        lab.start_over()
+
+
+def print_table(suite, cases, runs, profile=False):
+    with ChasedLab(f"stall{os.getpid()}", suite, REPO, networks=2) as lab:
+        time_stalls(lab, cases, runs, profile)

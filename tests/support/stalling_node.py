@@ -1,0 +1,94 @@
+"""Faults by which pve3 stalls the writes of a lab with three nodes, for a lab test and ``tests/bench stall``.
+
+Each ``play_`` function returns the longest time in which pve1 or pve2 completed no write.
+"""
+
+import contextlib
+import time
+
+from pve_corosync.tools.packets import PORTS
+
+from lab.cluster import wait_for
+from lab.network import PUBLIC
+from lab.stability import StabilityMonitor
+
+NODE, MAJORITY = "pve3", ["pve1", "pve2"]
+PERCENT = 30
+#: a try fails if the node has not been stopped after so many seconds.
+LIMIT_S = 150
+CLOSED_PORTS = (
+    "table inet closed { chain tests { type filter hook input priority 0;"
+    f" udp dport {min(PORTS)}-{max(PORTS)} drop; }}; }}"
+)
+
+
+def is_stopped(lab):
+    return lab.exec(NODE, ["pgrep", "-x", "corosync"]).returncode != 0
+
+
+def await_step_back(lab, monitor, since):
+    """Wait until the node is stopped and the others write steadily; return their longest time without."""
+
+    def is_over():
+        return all(monitor.find_longest_gap(node, time.time() - 4) < 2 for node in MAJORITY) and is_stopped(
+            lab
+        )
+
+    wait_for(is_over, LIMIT_S, every=1, what=f"the stop of {NODE}, and steady writes")
+    return max(monitor.find_longest_gap(node, since) for node in MAJORITY)
+
+
+def play_failover(lab):
+    """Under an armed watch, the node loses its only link. Its public cable turns lossy in the first step."""
+
+    def read_file():
+        return lab.read(NODE, "/etc/corosync/corosync.conf")
+
+    before = read_file()
+    with StabilityMonitor(lab, MAJORITY) as monitor:
+        since = time.time()
+        lab.cut("vrack", NODE)
+        wait_for(lambda: read_file() != before, LIMIT_S, every=0.05, what="the watch's first step")
+        lab.lose_packets(PUBLIC, PERCENT, NODE)
+        return await_step_back(lab, monitor, since)
+
+
+@contextlib.contextmanager
+def close_test_ports(lab):
+    lab.exec(NODE, ["nft", "-f", "-"], stdin=CLOSED_PORTS, check=True)
+    try:
+        yield
+    finally:
+        lab.exec(NODE, ["nft", "delete", "table", "inet", "closed"])
+
+
+def play_rejoin(lab):
+    """The node rejoins from its console over a lossy cable, which is also the way of its SSH."""
+    lab.exec(NODE, ["systemctl", "stop", "corosync"], check=True)
+    lab.lose_packets("vrack", PERCENT, NODE)
+    words = ["salt-call", "--local", "corosync.apply", "rejoin=True", "progress=True"]
+    with close_test_ports(lab), StabilityMonitor(lab, MAJORITY) as monitor:
+        for _try in range(5):  # the loss can also fail an SSH login, and the start is then refused
+            since = time.time()
+            done = lab.exec(NODE, words, timeout=2 * LIMIT_S)
+            if "alone-not-started" not in done.stdout:
+                break
+        assert done.returncode and "stepped-back" in done.stdout, done.stdout + done.stderr
+        return await_step_back(lab, monitor, since)
+
+
+def play_lossy_cable(lab):
+    """Under an armed watch, the node's only link turns lossy. No other network may work."""
+    with StabilityMonitor(lab, MAJORITY) as monitor:
+        since = time.time()
+        lab.lose_packets("vrack", PERCENT, NODE)
+        return await_step_back(lab, monitor, since)
+
+
+def play_reboot(lab):
+    """HA resets the node that the watch has stopped. It boots, and joins over the same cable."""
+    with StabilityMonitor(lab, MAJORITY) as monitor:
+        since = time.time()
+        lab.crash(NODE)
+        lab.boot(NODE)
+        return await_step_back(lab, monitor, since)
