@@ -61,17 +61,8 @@ from pve_corosync.run.survey import Purpose, complete_facts, time_writes
 SwitchPolicy = Callable[[Request, Cluster], bool]
 
 
-def run_failover(
-    request: Request,
-    backend: MasterBackend,
-    screen: ProgressScreen,
-    command: str,
-    replication_timeout: float | None = None,
-    observation: Observation | None = None,
-    may_switch: SwitchPolicy | None = None,
-    **journal_fields: Any,
-) -> Report:
-    """Move a cluster to a layout, run the phases that follow the link change, and return the report.
+class FailoverRun:
+    """One failover or failback: a link change to a layout, and the phases that follow it.
 
     :param command: The command line that resumes the run if it stops.
     :param replication_timeout: The seconds to wait for one replication job.
@@ -82,14 +73,6 @@ def run_failover(
     :param journal_fields: Extra fields for the first line of the journal, and ``ends_fault`` of
         :func:`.apply.apply`.
     """
-    run = FailoverRun(
-        request, backend, screen, command, replication_timeout, observation, may_switch, **journal_fields
-    )
-    return run.run_all()
-
-
-class FailoverRun:
-    """One failover or failback; the arguments are those of :func:`run_failover`."""
 
     def __init__(
         self,

@@ -32,7 +32,7 @@ from pve_corosync.run.survey import complete_facts
 
 
 def preview_failover(request: Request, backend: MasterBackend) -> Report:
-    """Return the report of a dry run of :func:`.failover.run_failover`.
+    """Return the report of a dry run of :class:`.failover.FailoverRun`.
 
     The first phase that has anything to do is shown in detail. ``changes["later"]`` has one line for each
     later phase, unless that first phase is refused or the cluster needs no change.

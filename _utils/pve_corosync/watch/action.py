@@ -25,7 +25,7 @@ from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.request import Request, build_request
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import PhaseRow, Report
-from pve_corosync.run.failover import run_failover
+from pve_corosync.run.failover import FailoverRun
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.rejoin_run import RejoinRun
 from pve_corosync.run.request_commands import format_master_command
@@ -381,7 +381,8 @@ class WatchAction:
                 if self.may_choose and request.layout.name != self.home and not request.keeps_links:
                     about["may_switch"] = may_switch
                 command = format_master_command(request)
-                return run_failover(request, managed, no_screen, command, observation=known, **about)
+                run = FailoverRun(request, managed, no_screen, command, observation=known, **about)
+                return run.run_all()
 
         return salt_master.reported("failover", fail_over, {})
 

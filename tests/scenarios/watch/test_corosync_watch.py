@@ -473,13 +473,13 @@ def test_a_short_cut_that_ends_during_a_slow_measurement_moves_nothing(world, la
 def test_a_run_that_began_after_the_look_makes_it_ask_again(world, monkeypatch):
     """An operator was faster: what the look saw is of before that."""
     world.sim.dead.add("vrack")
-    orders, carry_out = [], action.run_failover
+    orders, carry_out = [], action.FailoverRun
 
     def carried_out(*words, observation, **more):
         orders.append(observation)
         return carry_out(*words, observation=observation, **more)
 
-    monkeypatch.setattr(action, "run_failover", carried_out)
+    monkeypatch.setattr(action, "FailoverRun", carried_out)
 
     def planned(request, *words):
         """The journal of another run comes between the look and the run that it starts."""

@@ -67,7 +67,9 @@ def test_the_preview_of_planned_work_names_what_stays():
 def test_a_failover_succeeds_and_warns_of_the_storage_that_is_still_down():
     backend, _tree = site("degraded", dead={"vrack"})
     screen = ProgressScreen(lambda text: None, lambda: backend.clock)
-    report = failover.run_failover(backend.request, backend, screen, "salt-run corosync.failover", by="root")
+    report = failover.FailoverRun(
+        backend.request, backend, screen, "salt-run corosync.failover", by="root"
+    ).run_all()
     assert report["retcode"] == 0
     assert format_message("users-down", network="vrack", users=FIXED_USERS) in render("failover", report)
 

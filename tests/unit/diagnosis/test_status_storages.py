@@ -128,7 +128,9 @@ def test_a_failover_succeeds_and_names_the_storage_that_proxmox_reports_as_inact
     backend, _tree = site_with(PLUGIN, layout="degraded", dead={"vrack"})
     answer_with(backend, "pve2", {"storages": storage.parse_states(STATUS)})
     screen = ProgressScreen(lambda text: None, lambda: backend.clock)
-    report = failover.run_failover(backend.request, backend, screen, "salt-run corosync.failover", by="root")
+    report = failover.FailoverRun(
+        backend.request, backend, screen, "salt-run corosync.failover", by="root"
+    ).run_all()
     assert report["retcode"] == 0
     assert list_findings(report, "storage-inactive") == [{"storage": "flash", "nodes": ["pve2"]}]
     assert format_message("storage-inactive", storage="flash", nodes=["pve2"]) in render("failover", report)

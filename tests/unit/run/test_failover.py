@@ -28,7 +28,7 @@ def run(backend, **how):
     """Return the report, and the lines that an operator saw meanwhile; Salt took 2 s to start."""
     written = []
     screen = ProgressScreen(written.append, lambda: 2.0 + backend.clock)
-    report = failover.run_failover(backend.request, backend, screen, AGAIN, **how)
+    report = failover.FailoverRun(backend.request, backend, screen, AGAIN, **how).run_all()
     return {"do": "failover"} | report, "".join(written).splitlines()
 
 
@@ -206,7 +206,7 @@ def test_a_later_link_change_shows_its_own_time():
     ended = []
     screen = ProgressScreen(lambda text: None, lambda: 2.0 + backend.clock)
     screen.end_phase = lambda report: ended.append(dict(report))
-    failover.run_failover(backend.request, backend, screen, AGAIN)
+    failover.FailoverRun(backend.request, backend, screen, AGAIN).run_all()
     removal = [report for report in ended if report["result"] == "reached"][-1]
     assert removal["seconds"]["total"] < 10 < backend.clock
     assert format_message("reached/all", s=removal["seconds"]["total"]) in removal["summary"]

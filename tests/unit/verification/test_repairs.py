@@ -74,7 +74,7 @@ BY_HAND = [
 
 def fail_over(backend):
     screen = ProgressScreen(lambda _text: None, lambda: backend.clock)
-    return {"do": "failover"} | failover.run_failover(backend.request, backend, screen, COMMAND)
+    return {"do": "failover"} | failover.FailoverRun(backend.request, backend, screen, COMMAND).run_all()
 
 
 def test_each_check_proves_the_run_or_is_left_to_a_person():
