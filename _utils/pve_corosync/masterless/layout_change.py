@@ -337,7 +337,7 @@ def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
         _have_peers_abandon(run, local_step.step.block)
     step = local_step.step
     if run.step_back.joiners and not step.block:  # nobody checks the majority's writes until the step ends
-        step = replace(step, deadline_s=min(step.deadline_s, run.step_back.stall_s))
+        step = replace(step, deadline_s=min(step.deadline_s, round(run.step_back.stall_s)))
     plan = build_single_step_plan(run, step)
     return _stage_and_execute(run, plan, local_step.step.nodes, Merge(run, local_step.findings))
 

@@ -112,7 +112,7 @@ no-start-unseen | {node} was not asked, and the running nodes have no quorum
 no-start-version | this node's file has version {own}, newer than version {version} of the other nodes
 no-start-newer | {node} has a file of version {own}, newer than {version}
 no-start-unread | no corosync.conf can be read on {nodes}
-no-start-stalled | {node} has stalled all writes before, and its path to {nodes:and} has not been measured as stable since (to start it anyway: force=network-unstable)
+no-start-stalled | {node} has stalled all writes before, and its path to {nodes:and} has not been measured as stable since (to start it anyway: {add:force=network-unstable})
 no-start-unstable | the path from {node} to {nodes:and} is unstable, so the writes of all nodes would stall
 no-start-timers | until a run removes the strict ping settings of leave_lossy_links, {node} would start on a fallback link that loses packets, and stall all writes
 no-start-cut | {node} cannot reach {nodes:and} on any link, so its start could cost a member its quorum

@@ -133,6 +133,12 @@ def a_cut_in_which_the_device_votes_for_one_half(goal, world):
 
 
 @breaks("info qdevice", "warning cluster-split", "warning no-quorum", "error network-unstable")
+def the_way_of_a_node_that_has_stepped_back_is_not_measured(goal, world):
+    a_cut_in_which_the_device_votes_for_one_half(goal, world)
+    world["nodes"]["pve2"]["stepped_back"] = True
+
+
+@breaks("info qdevice", "warning cluster-split", "warning no-quorum", "error network-unstable")
 def the_only_way_to_the_half_with_the_device_loses_packets(goal, world):
     a_cut_in_which_the_device_votes_for_one_half(goal, world)
     for node, peer in (("pve1", "pve2"), ("pve2", "pve1")):
