@@ -71,7 +71,7 @@ def patiently(line: list[str], timeout: float, data: bytes | None = None) -> sub
     for left in reversed(range(TRIES)):
         result = subprocesses.run(line, timeout=max(0.1, end - time.monotonic()), data=data)
         pause = random.uniform(0.1, PAUSE_S)
-        busy = ssh.turned_away(result.err, result.rc)
+        busy = ssh.turned_away(result.err, result.rc, result.seconds)
         if not busy or not left or time.monotonic() + pause >= end:
             break
         time.sleep(pause)

@@ -6,6 +6,7 @@ import signal
 import pytest
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.node import files, transfers
+from pve_corosync.tools import ssh
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes._pve_world import REPO, World
@@ -110,6 +111,38 @@ def test_a_connection_that_the_peers_sshd_turned_away_is_tried_again(node):
     assert node.salt["pvesr.probe"]("pve2")["ok"]
 
 
+def test_a_login_that_hosts_deny_rejects_is_a_refusal_and_is_tried_once(node):
+    """As with OpenSSH 9.2: libwrap keeps such a connection silent for 5 s, and then closes it."""
+    node.tool(
+        "ssh",
+        """
+        sleep 5
+        case "$*" in
+            *ConnectTimeout=[1-5]\\ *)
+                echo "Connection timed out during banner exchange"
+                echo "Connection to 203.0.113.20 port 22 timed out" ;;
+            *)  echo "kex_exchange_identification: read: Connection reset by peer"
+                echo "Connection reset by 203.0.113.20 port 22" ;;
+        esac >&2
+        exit 255
+        """,
+    )
+    assert ssh.is_refusal(node.salt["pvesr.probe"]("pve2")["error"])
+    assert len(node.calls("ssh")) == 1
+
+
+def test_forbidden_forwarding_is_seen_although_roots_configuration_silences_ssh(node):
+    """ssh logs that refusal at the level INFO, so ``LogLevel ERROR`` hides it."""
+    node.tool(
+        "ssh",
+        """
+        case "$*" in *LogLevel=INFO*) echo "channel 2: open failed: connect failed: open failed" >&2 ;; esac
+        echo "198.51.100.10 51000 203.0.113.20 22"
+        """,
+    )
+    assert node.salt["pvesr.probe"]("pve2")["forwards"] is False
+
+
 def test_status_is_refused_without_quorum_instead_of_blocking(node):
     node.mount(writable=False)
     with pytest.raises(CommandExecutionError, match="needs quorum"):
@@ -157,7 +190,7 @@ def test_probe_uses_the_options_of_pve_and_returns_the_evidence_of_the_peer(node
     )
     assert (
         f" -o BatchMode=yes -o HostKeyAlias=pve2 -o UserKnownHostsFile={known}"
-        " -o GlobalKnownHostsFile=none -o ConnectTimeout=5 "
+        " -o GlobalKnownHostsFile=none -o ConnectTimeout=6 "
     ) in call
     assert told["forwards"] is True
 
