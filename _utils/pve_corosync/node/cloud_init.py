@@ -11,6 +11,8 @@ import re
 
 from pve_corosync.node import files
 
+#: ``apt remove`` deletes this, and leaves the other files behind.
+PROGRAM = "/usr/bin/cloud-init"
 CONFIG = "/etc/cloud/cloud.cfg"
 #: the cached vendor data and user data, which outrank the files in ``/etc/cloud``.
 INSTANCE = ("/var/lib/cloud/instance/vendor-cloud-config.txt", "/var/lib/cloud/instance/cloud-config.txt")
@@ -25,7 +27,7 @@ def read_hosts_template() -> dict | None:
     """Return ``{"file": what turns the rewrite on, "addresses": the template's}``; None if it is off."""
     config = files.read_text(files.path(CONFIG))
     lacks_module = "cloud_init_modules:" in config and not _MODULE.search(config)
-    if not config or lacks_module or files.read(files.path(DISABLED)) is not None:
+    if lacks_module or not files.read(files.path(PROGRAM)) or files.read(files.path(DISABLED)) is not None:
         return None
     drop_ins = sorted(glob.glob(f"{glob.escape(files.path(CONFIG))}.d/*.cfg"))
     for path in reversed([files.path(CONFIG), *drop_ins, *map(files.path, INSTANCE)]):

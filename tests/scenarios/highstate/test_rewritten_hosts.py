@@ -66,6 +66,7 @@ def test_names_that_cloud_init_would_reset_do_not_survive_a_reboot(world):
         for name, daemon in world.sim.daemons.items():
             template = f"{HOME[name]} {{{{fqdn}}}} {{{{hostname}}}}\n"
             daemon.disk = daemon.disk | {cloud_init.CONFIG: setting, cloud_init.TEMPLATE: template.encode()}
+            daemon.disk[cloud_init.PROGRAM] = b"#!/usr/bin/python3\n"
 
     def list_failed(line):
         return [row["item"] for row in world.type(line)[0]["checklist"] if not row["ok"]]

@@ -4,7 +4,7 @@ import pathlib
 
 import pytest
 from pve_corosync.node import cloud_init, files
-from pve_corosync.node.cloud_init import CONFIG, DISABLED, INSTANCE, TEMPLATE
+from pve_corosync.node.cloud_init import CONFIG, DISABLED, INSTANCE, PROGRAM, TEMPLATE
 
 ON, OFF = "manage_etc_hosts: true\n", "manage_etc_hosts: false\n"
 MODULES = "cloud_init_modules:\n - update_etc_hosts\n"
@@ -29,10 +29,12 @@ DROP_IN = f"{CONFIG}.d/99_hosts.cfg"
 def test_the_setting_with_the_highest_priority_counts(tmp_path, monkeypatch, texts, cause):
     monkeypatch.setattr(files, "root", lambda: str(tmp_path))
     template = "## template:jinja\n# 10.0.0.9 old\n10.66.0.1 {{fqdn}} {{hostname}}\n::1 localhost\n"
-    for name, text in (texts | {TEMPLATE: template}).items():
+    for name, text in (texts | {TEMPLATE: template, PROGRAM: "#!/usr/bin/python3"}).items():
         path = pathlib.Path(files.path(name))
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
 
     expected = cause and {"file": files.path(cause), "addresses": ["10.66.0.1", "::1"]}
     assert cloud_init.read_hosts_template() == expected
+    pathlib.Path(files.path(PROGRAM)).unlink()
+    assert cloud_init.read_hosts_template() is None, "apt remove leaves the configuration behind"
