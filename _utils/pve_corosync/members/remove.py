@@ -50,8 +50,6 @@ from pve_corosync.rules.all_rules import yielding
 from pve_corosync.rules.nodes import busy, describe_skipped
 from pve_corosync.run.link_ports import dismiss_node
 
-#: how long an address may take to answer on the port of ssh, in seconds.
-
 #: seconds after which an answer that refuses the removal is asked for again: the others may have answered
 #: before Corosync had noticed that the node is off.
 FRESH_S = 3

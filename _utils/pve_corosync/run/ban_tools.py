@@ -13,9 +13,8 @@ def check_ban_tools(run: Run, nodes: list[str]) -> list[Finding]:
     """Return a warning for each ban tool that does not exempt all nodes, with the line that would."""
     networks = run.request.layout.networks.values()
     owners = {address: node for row in networks for node, address in row.items()}
-    answers = run.ask(nodes, "pve_probe.find_ban_tools", {"owners": owners}, WAIT_S, form={"tools!": TEXTS})[
-        0
-    ]
+    call = {"owners": owners}
+    answers = run.ask(nodes, "pve_probe.find_ban_tools", call, WAIT_S, form={"tools!": TEXTS})[0]
     exemptions = {
         "fail2ban": [f"ignoreip = 127.0.0.1/8 ::1 {' '.join(owners)}"],
         "crowdsec": [f"ip: [{', '.join(owners)}]"],
