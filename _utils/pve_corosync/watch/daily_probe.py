@@ -5,7 +5,7 @@ cluster's lock only so that no run needs a port that it is testing. To every oth
 idle (``cluster_store.is_idle``), and the probe ends when one of them wants the lock.
 
 Its journal is no run's. Only a result that counts is kept, in place of the previous one: a pass, a refused
-login, or a failure that the next try repeats.
+login, or a failure that the next try repeats within a day.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from dataclasses import replace
 
 from pve_corosync.adapters import cluster_store
 from pve_corosync.adapters.managed_cluster import ManagedCluster
+from pve_corosync.adapters.master_backend import MAX_PAST_RUNS
 from pve_corosync.api.errors import RunError
 from pve_corosync.findings import errors
 from pve_corosync.history import journal
@@ -51,7 +52,7 @@ def tend(kept: WatchStore, state: State, now: float) -> tuple[State, bool]:
     The first probe is due a day after the first such check, because an installation ends with a typed one.
     """
     lines = cluster_store.read_journal(cluster_store.locate_daily_probe(kept.folder))
-    has_failed = _has_failed(lines)
+    has_failed = _has_failed(lines) and not _has_passed_since(kept, lines)
     if has_failed and not state.has_probe_failed and state.senders:
         state = mails.queue_failed_probe(kept, state, lines[-1])
     state = replace(state, has_probe_failed=has_failed)
@@ -74,7 +75,8 @@ def run(managed: ManagedCluster, kept: WatchStore, seen: Answers) -> None:
         return
     result = cluster_store.locate_daily_probe(kept.folder)
     attempt = f"{result}.try"
-    is_repeat = _has_failed(cluster_store.read_journal(attempt))
+    earlier = cluster_store.read_journal(attempt)
+    is_repeat = _has_failed(earlier) and seen.asked - earlier[0]["time"] < DAY_S
 
     def has_news() -> bool:
         return kept.read_change_mark() != seen.change_mark
@@ -88,6 +90,15 @@ def run(managed: ManagedCluster, kept: WatchStore, seen: Answers) -> None:
             files.remove(attempt)
             if report["retcode"]:  # have the next event start the check that mails it
                 kept.record_check(managed.minions.values(), seen.asked, seen.asked)
+
+
+def _has_passed_since(kept: WatchStore, lines: list[dict]) -> bool:
+    """Return whether a typed probe has passed for the layout at which a daily probe's journal ends."""
+    daily = journal.summarize_run(lines, has_ended=True)
+    past = cluster_store.read_past_runs(kept.folder, MAX_PAST_RUNS)
+    later = [row for run in past if run["begun_at"] > daily["begun_at"] for row in run["phases"]]
+    passed = [row["layout"] for row in later if (row["phase"], row["result"]) == ("probe", "done")]
+    return daily["phases"][-1]["layout"] in passed
 
 
 def _has_failed(lines: list[dict]) -> bool:

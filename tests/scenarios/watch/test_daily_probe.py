@@ -122,13 +122,46 @@ def test_a_repeated_failure_is_mailed_once_and_again_after_a_repair(line):
         assert predict(world) == "network-fails/tested"
 
 
-def test_a_failed_probe_withholds_no_failover(line):
+def test_a_refusal_that_returns_after_a_typed_probe_has_passed_is_mailed_again(line):
     world = line.world
-    world.sim.no_login = PUBLIC
-    assert check(world, after=DAY_S) == 1
+    for count in (1, 2):
+        world.sim.no_login = PUBLIC
+        assert check(world, after=DAY_S) + check(world, 2) == 1
+        assert ["PermitRootLogin" in mail for mail in read_mails(world)] == [True] * count
+        world.sim.no_login = frozenset()
+        assert world.run("corosync.probe")["retcode"] == 0
+
+
+def test_two_passing_failures_that_are_days_apart_are_not_mailed(line):
+    world = line.world
+    for _ in range(2):
+        world.sim.no_ssh = PUBLIC
+        assert check(world, after=3 * DAY_S) == 1
+        world.sim.no_ssh = frozenset()
+    check(world, 2)
+    assert not read_mails(world)
+
+
+def assert_failover(line):
     line.cut_network("private")
+    assert line.outsiders
     line.watch(60)
     assert not line.outsiders
+
+
+def test_a_journal_that_cannot_be_read_withholds_no_failover():
+    with open_watched_cluster("guide/2") as line:
+        os.mkdir(cluster_store.locate_daily_probe(get_folder(line.world)))
+        assert_failover(line)
+
+
+@pytest.mark.parametrize("fault", ["no_login", "no_pveproxy", "no_forwarding"])
+def test_a_failed_probe_withholds_no_failover(fault):
+    with open_watched_cluster("guide/2") as line:
+        setattr(line.sim, fault, PUBLIC)
+        assert check(line.world, after=DAY_S) + check(line.world, 2) > 0
+        assert predict(line.world) == "network-fails/failed"
+        assert_failover(line)
 
 
 DISTURBANCES = {
