@@ -191,24 +191,22 @@ def find_ssh_failure(past: Iterable[PastRun], layouts: Layouts, network: str) ->
     """Return the last test of SSH on a network if it has failed, in the form of :func:`find_last_test`.
 
     Only a later rehearsal or exit checklist that passes SSH on this network cancels a failure. A change of
-    the links does not, because it logs in nowhere. ``can_earn_ban`` says whether sshd has refused a login.
+    the links does not, because it logs in nowhere. ``can_earn_ban`` says whether sshd has refused a login
+    since the last pass.
 
     :param past: The runs as :func:`summarize_run` returns them, the newest first.
     """
-    for run in past:
-        for phase in reversed(run.get("phases") or ()):
-            if "ssh_error" not in phase or phase.get("inconclusive") or _lacked_only_an_address(phase):
-                continue
-            if layouts.has(phase["layout"]) and layouts[phase["layout"]].primary == network:
-                test = {
-                    "at": run["begun_at"],
-                    "ok": False,
-                    "summary": phase["ssh_error"],
-                    "codes": [SSH_REFUSED],
-                    "can_earn_ban": bool(phase.get("can_earn_ban")),
-                }
-                return test if phase["ssh_error"] else None
-    return None
+    tests = (
+        phase | {"at": run["begun_at"]}
+        for run in past
+        for phase in reversed(run.get("phases") or ())
+        if "ssh_error" in phase and not phase.get("inconclusive") and not _lacked_only_an_address(phase)
+        if layouts.has(phase["layout"]) and layouts[phase["layout"]].primary == network
+    )
+    if not (failures := [*itertools.takewhile(lambda test: test["ssh_error"], tests)]):
+        return None
+    last = {"at": failures[0]["at"], "ok": False, "summary": failures[0]["ssh_error"], "codes": [SSH_REFUSED]}
+    return last | {"can_earn_ban": any(test.get("can_earn_ban") for test in failures)}
 
 
 def find_closed_networks(past: Iterable[PastRun], layouts: Layouts) -> dict[str, float]:
@@ -222,9 +220,8 @@ def find_closed_networks(past: Iterable[PastRun], layouts: Layouts) -> dict[str,
         for phase in reversed(run.get("phases") or ()):
             for network in {*phase.get("closed_networks", ())} - passed:
                 closed.setdefault(network, phase["ended_at"])
-            if LINK_TESTS.get((phase["phase"], phase.get("result", ""))) and layouts.has(
-                phase.get("layout", "")
-            ):
+            has_passed = LINK_TESTS.get((phase["phase"], phase.get("result", "")))
+            if has_passed and layouts.has(phase.get("layout", "")):
                 passed.update(link.network for link in layouts[phase["layout"]].links.values())
     return closed
 
@@ -334,7 +331,7 @@ def _summarize_phase(lines: list[dict]) -> dict:
         row["error"] = texts[0] if texts else row["summary"]
     if (ssh_error := _read_ssh_test(row, checks, problems)) is not None:
         row["ssh_error"] = ssh_error
-    filtered = [item["data"] for item in problems if item["code"] == "port-filtered"]
+    filtered = [item.get("data", {}) for item in problems if item["code"] == "port-filtered"]
     if closed := {data["network"] for data in filtered if "network" in data and not data.get("forced")}:
         row["closed_networks"] = sorted(closed)
     if any(item.get("data", {}).get("can_earn_ban") for item in end.get("findings") or ()):

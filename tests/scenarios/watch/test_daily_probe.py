@@ -97,6 +97,18 @@ def test_the_watch_does_not_repeat_the_refused_login_of_a_typed_probe(line):
     assert check(world, 2, DAY_S) == 0
 
 
+def test_a_typed_probe_that_meets_a_ban_does_not_let_the_watch_log_in_again(line):
+    world = line.world
+    world.sim.no_login = PUBLIC
+    assert check(world, after=DAY_S) == 1
+    world.nodes.sleep(60)
+    world.sim.no_ssh = PUBLIC
+    (item, *_others) = world.run("corosync.probe")["findings"]
+    assert item["code"] == "ssh-refused" and not item["data"]["can_earn_ban"]
+    world.sim.no_ssh = frozenset()
+    assert check(world, after=DAY_S) == 0
+
+
 def test_a_failure_that_passes_is_neither_mailed_nor_shown(line):
     world = line.world
     assert check(world, after=DAY_S) == 1
