@@ -21,6 +21,7 @@ Only the layout is chosen here. Skipping a node or overriding an error is left t
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterable
 from dataclasses import dataclass
 
@@ -178,8 +179,10 @@ def choose_tested_layout(
     A node without quorum includes its pings in its facts. So the usual failover in an outage needs no further
     call to the nodes.
     """
-    is_halfway = not locate(observed, request.config.layouts).active
-    runs = backend.read_past_runs() if is_halfway else []
+    runs = []
+    if not locate(observed, request.config.layouts).active:
+        with contextlib.suppress(OSError):  # no journal may withhold a failover
+            runs = backend.read_past_runs()
     # A killed run looks as if it were under way, because this one holds the lock and has no journal yet.
     past = [run | {"result": BROKEN_OFF} if run["result"] == UNDER_WAY else run for run in runs]
 
