@@ -46,6 +46,10 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "one node's only link loses packets under the watch, and the spare network is down": """guide/3/bare:
+        the watch is armed; public fails; private loses 30 % on pve1""",
+    "one node falls back to a black hole that the watch has left": """guide/3/generated:
+        the watch is armed; private drops large packets; public fails on pve3""",
     "one node's only link loses packets, and the spare network fails its port test": """guide/3/generated:
         public fails; private loses 30 % on pve3; operator""",
     "a console rejoins its node over a lossy network with closed test ports": """minimum/3/generated:

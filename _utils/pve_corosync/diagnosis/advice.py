@@ -116,8 +116,12 @@ def find_stalling_minority(diagnosis: Diagnosis) -> list[str]:
     has_device = all(view.cluster.node(name).quorum.get("qdevice_votes") for name in others)
     if len(others) < 2 or not has_votes(view.cluster, others, has_device):
         return []
-    paths = itertools.product(view.disturbing, itertools.combinations(others, 2))
-    return minority if all(view.is_up(*path) and view.measure(*path) for path in paths) else []
+    for pair in itertools.combinations(sorted(others), 2):
+        # The other nodes may have left the unstable network, so any link of theirs counts.
+        measured = {name for name, pairs in view.linked.items() if pair in pairs and view.measure(name, pair)}
+        if not measured >= view.disturbing.keys() or not any(view.is_up(name, pair) for name in measured):
+            return []
+    return minority
 
 
 def _explain_loss(diagnosis: Diagnosis, node: str) -> Reason:

@@ -190,14 +190,4 @@ KNOWN_FAILURES = {
         "quorum: none on pve3, though ring0 connects all",
         "No test can show the repair, so the node rejoins only by force. Status says so.",
     ),
-    "one node's only link loses packets under the watch, and the spare network is down": KnownFailure(
-        "guide/3/bare: the watch is armed; public fails; private loses 30 % on pve1",
-        "time: the watch has left writes stopped, though private is sound between pve2, pve3",
-        "The watch does not stop Corosync on a minority. Status shows that command.",
-    ),
-    "one node falls back to a black hole that the watch has left": KnownFailure(
-        "guide/3/generated: the watch is armed; private drops large packets; public fails on pve3",
-        "time: the watch has left writes stopped, though public is sound between pve1, pve2",
-        "The watch does not stop Corosync on a minority.",
-    ),
 }
