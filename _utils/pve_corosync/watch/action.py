@@ -160,7 +160,7 @@ class WatchAction:
         times = _round_times(times)
         is_owed = is_reload_owed(moved.get("findings", []))
         state = followup.after(state, decision, ok, links_ok, ended, is_owed)
-        if was_refused := can_earn_ban(errors(moved.get("findings", []))):
+        if was_refused := can_earn_ban(moved.get("findings", [])):
             state = followup.give_up(state)
         state = dataclasses.replace(state, times=times)
         if has_outage := _has_met_outage(moved):
@@ -171,7 +171,7 @@ class WatchAction:
         if not ok:
             words = {"layout": layout, "why": self._describe_failure(moved)}
             words["command"] = commands.to_layout(layout, self.home)
-            given_up = "ssh" if was_refused else "by-hand"
+            given_up = "ssh" if was_refused and not links_ok else "by-hand"
             findings = [*refused, found("watch-refused", "" if state.goal else given_up, words=words)]
         findings = findings + mails.select_findings(moved)
         mails.queue_stop(self.kept, moved.get("findings", []))

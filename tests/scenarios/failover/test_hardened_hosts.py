@@ -193,11 +193,16 @@ def test_a_failover_that_fails_on_ssh_names_the_cause_and_the_ban(plain_world, f
     assert report["retcode"] == 0 and not list_findings(report, "ssh-refused")
 
 
-def test_the_mail_on_a_failover_that_fails_on_ssh_names_the_ban():
+@pytest.mark.parametrize(
+    ("fault", "tries", "hint"),
+    [("no_login", 1, "fail2ban-client banned"), ("no_sshd", REST_TRIES, "Connection refused")],
+)
+def test_the_watch_repeats_a_failover_that_fails_on_ssh_unless_that_earns_a_ban(fault, tries, hint):
     with open_watched_cluster("guide/2") as line:
-        line.sim.no_login = PUBLIC
+        setattr(line.sim, fault, PUBLIC)
         line.cut_network("private")
         line.watch(900)
         ((_node, mail),) = line.world.nodes.mails
-        assert "fail2ban-client banned" in " ".join(mail.get_content().split())
-        assert len(line.world.watch_runs) == REST_TRIES
+        assert hint in " ".join(mail.get_content().split())
+        assert len(line.world.watch_runs) == tries and not line.outsiders
+        assert len(line.sim.refused_logins) <= 2, "one for each direction"
