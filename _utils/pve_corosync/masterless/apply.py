@@ -100,7 +100,8 @@ def apply_on_node(run: NodeRun) -> Report:
 def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     """Change the layout or start Corosync. If that stalls a majority, take back the nodes that joined it."""
     back, before = run.step_back, run.local_node
-    back.remember(run.request.view(run.observed), [run.node_name] if run.rejoin_only else run.request.nodes)
+    peers = [name for name in run.request.peers if run.degraded and run.observed.node(name).runs]
+    back.remember(run.request.view(run.observed), [run.node_name, *peers])
     if back.joiners and run.node_name in back.members:
         members = run.observed.toward(run.request.layout, [*run.request.skip, *back.joiners])
         back.target = find_rollback_target(run.request.config, members)

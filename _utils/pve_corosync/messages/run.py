@@ -36,6 +36,8 @@ stepped-back | no node could write after {nodes:and} had joined, so Corosync was
     -> repair the network of {nodes:and}, then: {salt-run:corosync.status}
 stepped-back/in-vain | no node could write after {nodes:and} had joined; a stop of Corosync there did not help, and was undone
     -> see what to do: {salt-run:corosync.status}
+stepped-back/unconfirmed | no node can write since {nodes:and} joined; Corosync was to be stopped and started again there, and is in an unknown state
+    -> see what to do: {salt-run:corosync.status}
 step-back/stop | no node can write: stopping Corosync on {nodes:and}
 step-back/start | that did not help: starting Corosync on {nodes:and} again
 step-back/restore | restoring the previous corosync.conf on {nodes:and}

@@ -60,6 +60,8 @@ watch-stop/done | {cause}, and no failover helped. The watch has stopped Corosyn
     -> repair the network of {nodes:and}; the watch then starts Corosync there again
 watch-stop/in-vain | {cause}, and no node can write. A stop of Corosync on {nodes:and} did not help, and was undone
     -> see what to do: {salt-run:corosync.status}
+watch-stop/unconfirmed | {cause}, and no node can write. Corosync was to be stopped and started again on {nodes:and}, and is in an unknown state
+    -> see what to do: {salt-run:corosync.status}
 watch-rejoin | {node} can rejoin; starting its Corosync with the current corosync.conf
 watch-rejoined | {node} is a member again
 watch-synced | {nodes:and} had missed an upgrade of pve-corosync, and now {nodes:has|have} the master's version

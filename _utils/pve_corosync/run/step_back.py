@@ -48,8 +48,10 @@ class StepBack:
         #: since when no write is known, on the run's clock; None until a step or a start has begun.
         self.unproven_since: float | None = None
         self.has_acted = False
-        #: the nodes whose Corosync has been stopped, and not started again.
+        #: the nodes whose Corosync has been stopped, and is meant to stay so.
         self.stopped: list[str] = []
+        #: "done"; "in-vain" if the stop has not helped; "unconfirmed" if its undoing has failed too.
+        self.outcome = "done"
 
     def remember(self, cluster: Cluster, nodes: Collection[str]) -> None:
         """Note the majority, and which of these nodes may join it. Only the command's first call counts."""
@@ -103,13 +105,13 @@ class StepBack:
             return  # only the rollback brings the writes back
         tests = try_writes(run, self.members, 1.5 * self.stall_s)
         if tests and not any(test["can_write"] for test in tests.values()):
-            self.stopped = self.order(run, "start")
+            self.outcome = "unconfirmed" if self.order(run, "start") else "in-vain"
+            self.stopped = []
 
     def _has_own_fault(self, run: Run) -> bool:
         """Return whether Corosync sends on an unstable path within the majority."""
-        observed = complete_facts(
-            run.request.with_skipped(self.stopped), run.backend, run.backend.gather()[0]
-        )
+        request = run.request.with_skipped(self.stopped)
+        observed = complete_facts(request, run.backend, run.backend.gather()[0])
         return any({*ends} <= {*self.members} for ends in quality.list_disturbing_paths(observed))
 
     def order(self, run: Run, action: str, **more: str | None) -> list[str]:
@@ -121,12 +123,8 @@ class StepBack:
         return sorted(errors)
 
     def describe(self) -> Finding:
-        return found(
-            "stepped-back",
-            "" if self.stopped else "in-vain",
-            nodes=self.stopped or self.joiners,
-            is_stopped=bool(self.stopped),
-        )
+        variant = self.outcome.removeprefix("done")
+        return found("stepped-back", variant, nodes=self.joiners, outcome=self.outcome)
 
     def add_to_report(self, report: Report) -> None:
         """Make the stop the summary and the first finding of a failed report."""

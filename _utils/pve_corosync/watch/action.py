@@ -280,12 +280,11 @@ class WatchAction:
                 return stalling_nodes.StopRun(request, managed).execute(self.seen.facts, nodes, **about)
 
         ran = salt_master.reported("apply", run, {})
-        self.kept.fire(
-            ran["findings"][0]["code"], decisions.Decision("nothing", ran["findings"][0]).to_dict()
-        )
+        outcome = ran["findings"][0]
+        self.kept.fire(outcome["code"], decisions.Decision("nothing", outcome).to_dict())
         mails.queue_stop(self.kept, ran["findings"])
         times["links"] = times["way"] = now = time.time()
-        if ran["result"] == "failed":
+        if outcome["data"].get("outcome") == "in-vain":
             state = dataclasses.replace(state, stop_after=now + stalling_nodes.RETRY_S)
         self.keep(state, now, self.seen)
         return self._report_side_run(f"stop of {', '.join(nodes)}", ran, ran["findings"], times)

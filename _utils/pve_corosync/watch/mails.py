@@ -203,11 +203,8 @@ def queue_endangered_vms(store: WatchStore, dangers: list[Finding]) -> None:
 def queue_stop(store: WatchStore, findings: list[Finding]) -> None:
     """Queue a mail if a run of the watch has left Corosync stopped on nodes, because HA may reset them."""
     for item in findings:
-        if (
-            item["code"] in ("stepped-back", "watch-stop")
-            and item["data"]["is_stopped"]
-            and store.load().senders
-        ):
+        is_stop = item["code"] in ("stepped-back", "watch-stop") and item["data"]["outcome"] == "done"
+        if is_stop and store.load().senders:
             subject = format_message("mail-subject/stopped", cluster=store.name, nodes=item["data"]["nodes"])
             store.queue_mail(Mail(subject=subject, body=_format(item), key=subject, seconds=SAME_NEWS_S))
 

@@ -84,8 +84,7 @@ class StopRun(Run):
         back.members = [name for name in seen.view.cluster.members if name not in nodes]
         with self.recorded(phase=STOP_PHASE, **about):
             back.stop_joiners(self)
-            variant = "done" if back.stopped else "in-vain"
             words = {"cause": seen.describe(seen.view.disturbing)}
-            item = found("watch-stop", variant, nodes=nodes, is_stopped=bool(back.stopped), words=words)
+            item = found("watch-stop", back.outcome, nodes=nodes, outcome=back.outcome, words=words)
             self.result = self.ends("done" if back.stopped else "failed", item["text"], item)
         return normalize_report(self.report)

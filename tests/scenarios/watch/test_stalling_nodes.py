@@ -117,6 +117,17 @@ def test_a_stop_that_does_not_help_is_undone_and_not_repeated(open_last_network)
     assert world.called.count(STEP_BACK) == 2 and not list_stopped(world) and not world.nodes.mails
 
 
+def test_a_stop_that_is_lost_is_not_reported_as_done_and_is_repeated(open_last_network):
+    world = open_last_network()
+    world.sim.lose("private", 10, "pve3")
+    world.nodes.returns[STEP_BACK, "pve3"] = ...
+    check(world)
+    assert STEP_BACK in world.called and not world.nodes.mails
+    world.nodes.returns.clear()
+    check(world)
+    assert list_writers(world) == MAJORITY
+
+
 def test_the_stopped_node_is_started_when_the_others_lose_quorum(open_last_network):
     world = open_last_network()
     world.sim.lose("private", 30, "pve3")
