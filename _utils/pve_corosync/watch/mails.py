@@ -45,7 +45,10 @@ SAME_NEWS_S = 120
 SIDE_EFFECTS = ("watch-certificates", "import-ended")
 #: codes of a run's warnings that its mail and its event repeat. They describe the cluster as the run has left
 #: it, so only those of the last try count, and they cause no mail by themselves.
-MAILED_WARNINGS = ("guest-locked", "guest-lock-stale", "guests-not-started", *NAME_FAULTS)
+MAILED_WARNINGS = (
+    *("guest-locked", "guest-lock-stale", "guests-not-started", *NAME_FAULTS),
+    *("replication-held", "replication-running", "replication-failed"),
+)
 
 
 def note_senders(state: State, policy: WatchPolicy, observed: Cluster) -> State:

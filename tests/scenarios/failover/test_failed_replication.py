@@ -3,6 +3,9 @@
 import pytest
 from pve_corosync import render
 
+from tests.support.builders.checklist_facts import JOB
+from tests.support.simulator.timeline import open_watched_cluster
+
 pytestmark = pytest.mark.slow
 
 
@@ -33,3 +36,15 @@ def test_jobs_that_are_left_to_the_scheduler_fail_no_failover(world):
     world.nodes.ran["pve1"] = {"running": {"100-0": "still running", "101-0": "not begun within the 580 s"}}
     report = world.run("corosync.failover")
     assert report["retcode"] == 0 and "replication-running" in [item["code"] for item in report["findings"]]
+
+
+def test_the_watchs_mail_says_that_replication_was_not_restarted():
+    with open_watched_cluster("guide/2") as line:
+        line.world.nodes.jobs["pve1"] = {"100-0": dict(JOB)}
+        for daemon in line.sim.daemons.values():
+            daemon.ha = {"armed": True, "configured": True}
+        line.cut_network("private")
+        line.watch(60)
+        ((_node, mail),) = line.world.nodes.mails
+        assert "pvesr.run_all" not in line.world.called
+        assert "salt-run corosync.replicate degraded" in mail.get_content()
