@@ -2,6 +2,7 @@
 
 TEXT = """
 ban-tool | {tool} on {nodes:and} does not exempt the other nodes, so one refused login can get a node banned
+ban-tool/sshguard |
     -> add these lines to /etc/sshguard/whitelist, and restart sshguard:
 ban-tool/fail2ban |
     -> add this line under [DEFAULT] in /etc/fail2ban/jail.local, or its addresses to each ignoreip that you have, and reload fail2ban:

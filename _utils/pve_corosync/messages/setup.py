@@ -83,7 +83,7 @@ run-under-way/setup | a run is working on cluster {cluster}, and a restart of th
 setup-target | no minion that matches {target!r} answers
     -> check the pattern and the keys: salt-key -L
 setup-target/missing | the command needs a pattern that matches the minions of your cluster's nodes
-    -> list the minions with salt-key -L; then, for example: salt-call --local corosync_master.{name} 'pve*'
+    -> list the minions with salt-key -L; then, for example: salt-call --local {function} 'pve*'
 setup-target/others | {target!r} also matches {minions:and}, which {minions:has|have} no Corosync
     -> name only the nodes, such as '{target} and not {minions[0]}'
 setup-target/unlisted | {minions:and} {minions:is|are} not in the newest corosync.conf of {cluster}, and no node with quorum confirms that file

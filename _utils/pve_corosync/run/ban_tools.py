@@ -23,6 +23,5 @@ def check_ban_tools(run: Run, nodes: list[str]) -> list[Finding]:
     findings = []
     for tool, lines in exemptions.items():
         if affected := sorted(node for node, answer in answers.items() if tool in answer["tools"]):
-            variant = "" if tool == "sshguard" else tool
-            findings.append(found("ban-tool", variant, tool=tool, nodes=affected, exemption=lines))
+            findings.append(found("ban-tool", tool, tool=tool, nodes=affected, exemption=lines))
     return findings

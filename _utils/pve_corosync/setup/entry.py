@@ -37,7 +37,7 @@ def run_command(name: str, folder: str, arguments: dict[str, Any]) -> Report:
     is_preview = False
     try:
         if arguments.get("tgt") is None:
-            raise RunError(found("setup-target", "missing", words={"name": name}))
+            raise RunError(found("setup-target", "missing", words={"function": f"corosync_master.{name}"}))
         with _working_in(folder):
             change = prepare(**PublicFunction(prepare).parse_arguments((), arguments).arguments)
             is_preview = change.test
