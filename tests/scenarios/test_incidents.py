@@ -46,6 +46,9 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "only the writer of a planned step sees that its network has failed": """
+        home lab, cable as link 0/2/generated: Proxmox's firewall is on;
+        cable drops large packets after the plan; work on cable is announced""",
     "one node's only link loses packets under the watch, and the spare network is down": """guide/3/bare:
         the watch is armed; public fails; private loses 30 % on pve1""",
     "one node falls back to a black hole that the watch has left": """guide/3/generated:

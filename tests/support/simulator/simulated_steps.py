@@ -18,7 +18,10 @@ class HangingStep(NamedTuple):
 
 
 class HangingSteps:
-    """A part of ``Nodes``. With guards, or in a run on a node, a step takes its time within its call."""
+    """A part of ``Nodes``.
+
+    In a run on a node, a step takes its time within its call. With guards it does, until a node gives up.
+    """
 
     #: the seconds that a sound new link needs for its membership.
     membership_s = 0
@@ -33,7 +36,9 @@ class HangingSteps:
 
     def corosync_step(self, name, txn, step, writer, phase):
         self.hanging.pop(name, None)
-        if not self.is_called_by_master() or self.guards or phase:
+        outcomes = [self.kept.get((node, step["number"], phase), {}) for node in self.sim.daemons]
+        is_given_up = any(row.get("code") == CARRIER_FAILED for row in outcomes)
+        if not self.is_called_by_master() or (self.guards and not is_given_up) or phase:
             return super().corosync_step(name, txn, step, writer, phase)
         self._polled_step = step
         try:
