@@ -129,7 +129,7 @@ class Lab:
                 disk.link(f"/etc/pve/nodes/{peer}", f"{self.world.root(peer)}/etc/pve/nodes/{peer}")
             for name in (*FOLDERS, *FILES):
                 disk.link(f"/etc/pve/{name}", shared / name)
-            for name in ("proc", "var/lock"):
+            for name in ("proc", "var/lock", "etc/systemd/system/multi-user.target.wants"):
                 (disk.root / name).mkdir(parents=True)
             disk.write("/proc/77/exe", "nodeip_hash_set")  # the binary of pmxcfs
         self.world.create({node: {name: address(node, name) for name in NETWORKS} for node in self.nodes})

@@ -17,6 +17,8 @@ from lab.simulated_node.process import Node, fail, show_key_as_roots
 
 #: what sshd wrote on a node, one object of journalctl a line.
 LOGINS = "var/log/sshd.json"
+#: the services that start at a boot.
+WANTS = "etc/systemd/system/multi-user.target.wants"
 
 
 def salt(node: Node, program: str, words: list[str]) -> int:
@@ -48,6 +50,9 @@ def systemctl(node: Node, words: list[str]) -> int:
             return 0
         if verb == "enable":  # with --now
             own["units"] |= dict.fromkeys(names, 0)
+            link = os.path.join(node.root, WANTS, words[-1])
+            if link.endswith(".service") and not os.path.lexists(link):
+                os.symlink(f"../{words[-1]}", link)
         known = [name for name in names if name in own["units"]]
         if verb == "is-active" or (verb == "is-enabled" and names[0].endswith(".timer")):
             return 0 if all(own["units"].get(name) for name in names) else 3

@@ -35,7 +35,7 @@ def test_fail_over_rebuild_a_node_and_fail_back_by_the_pillar(site, salt_run_cli
     site.cut("vrack")
     assert salt_run_cli.run("corosync.status").data["verdict"]["kind"] == "no-quorum"
     ret = salt_run_cli.run("state.orchestrate", "orch.failover")
-    assert ret.returncode == 0, ret
+    assert ret.returncode == 0 and "firewall-missing" not in ret.stdout + ret.stderr, ret
     assert_cluster_runs(site, "public", "vrack")
 
     site.reinstall("pve2")
