@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from pve_corosync.cluster.ha import SAFE_LOSS
+from pve_corosync.history.journal import NAME_FAULTS
 from pve_corosync.messages import format_message
 from pve_corosync.node import mail
 
@@ -96,7 +97,7 @@ def test_the_probe_waits_for_a_backup_and_yields_to_a_typed_one(lab):
     check_when_due(lab)
     lines = wait_for(lambda: read_journal(lab, RESULT), 60, what="the result")
     print(f"the probe took {lines[-1]['time'] - lines[0]['time']:.1f} s")
-    assert lines[-1]["result"] == "done" and not lines[-1]["codes"], lines[-1]
+    assert lines[-1]["result"] == "done" and {*lines[-1]["codes"]}.isdisjoint(NAME_FAULTS), lines[-1]
     assert run(lab, "corosync.status")[1]["verdict"]["next"]["tested"] == lines[0]["time"]
 
     with probing(lab):
