@@ -46,6 +46,8 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "the names' network turns lossy after a failback has been planned": """rented/2/old:
+        public fails; operator; public returns; public loses 30 % on pve2 after the plan; failback""",
     "only the writer of a planned step sees that its network has failed": """
         home lab, cable as link 0/2/generated: Proxmox's firewall is on;
         cable drops large packets after the plan; work on cable is announced""",

@@ -6,7 +6,9 @@ from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import move_guard
-from pve_corosync.findings import Finding, found
+from pve_corosync.cluster.networks.name_move import leaves_failed_network
+from pve_corosync.cluster.networks.reach import view_networks
+from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.gaps import Purpose, may_hide_delay
@@ -17,6 +19,7 @@ from pve_corosync.rules import nodes as node_rules
 from pve_corosync.rules.networks import check_stability
 from pve_corosync.rules.pillar_match import check_name_addresses
 from pve_corosync.run.backend import Observation
+from pve_corosync.run.exchange import measure_networks
 from pve_corosync.run.logins import check_logins
 from pve_corosync.run.phase import Phase, phase
 from pve_corosync.run.publication import publish_addresses
@@ -54,6 +57,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True, tests_lo
     if services and may_hide_delay(run.request, observed):
         measured = run.request.view(complete_facts(run.request, run.backend, observed, Purpose.CHANGE))
         findings += [item for item in check_stability(measured) if "round_trip_ms" in item["data"]]
+    if not services:
+        findings += _check_target_again(run, observed)
     if run.refused(findings):
         # If the pillar's nodes differ from those in corosync.conf, put that finding first in the refusal.
         # Only the steps that restore quorum tolerate a member that the pillar lacks.
@@ -151,6 +156,25 @@ def _check_cluster(run: Phase, observed: Cluster, findings: list[Finding]) -> Ob
         observed = complete_facts(run.request, run.backend, observed)
     cluster = run.request.view(observed)
     return observed, [*findings, *check_name_addresses(cluster), *_check_links(run.request, observed)]
+
+
+def _check_target_again(run: Phase, observed: Cluster) -> list[Finding]:
+    """Return an error if the target of a planned move has turned unstable since the run planned its links.
+
+    The network of the preferred link needs no test, because the link change has made writes on it.
+    """
+    layout, cluster = run.request.layout, run.request.view(observed)
+    is_tested = layout.primary == layout.preferred.network
+    if is_tested or run.request.console or cluster.is_rolling_back:
+        return []
+    if not phases.movers(cluster) or leaves_failed_network(cluster):
+        return []
+    target = {layout.primary: view_networks(cluster).get_addresses(layout.primary)}
+    observed = measure_networks(run.backend, observed, target)
+    if layout.primary not in view_networks(run.request.view(observed)).unstable:
+        return []
+    findings = check_stability(run.request.view(complete_facts(run.request, run.backend, observed)))
+    return [item for item in errors([*findings]) if item["data"]["network"] == layout.primary]
 
 
 def _wait_for_links(run: Phase, observed: Cluster) -> Cluster:
