@@ -541,7 +541,7 @@ class Player(
         awaited = verdict.get("after_repair") or ()
         if "failover" in verdict:  # nobody waits with that for a network that works
             pairs = [*itertools.combinations(self.world.running, 2)]
-            return not all(sim.alive(network, *pair) for network in awaited for pair in pairs)
+            return not all(sim.is_steady(network, *pair) for network in awaited for pair in pairs)
         return bool(awaited) and (is_down or (self.sequence.uncabled in awaited and not self.is_over))
 
     def _can_know(self, consoles):
