@@ -84,6 +84,7 @@ def test_status_fails_for_both_ends_and_its_command_frees_them(cluster):
     assert run(cluster, "corosync.apply", "degraded")[0] == 0
     assert run(cluster, "corosync.move_primary", "degraded", "services=False")[0] == 0
     assert run(cluster, "corosync.update_certs", "degraded")[0] == 0
+    cluster.call("-t", "120", "pve*", "pve_node.reload_services", check=True)
     assert cluster.exec("pve1", ["flock", "-n", "/var/lock/pvesr.lck", "true"]).returncode and is_busy(
         cluster
     )
