@@ -1,11 +1,9 @@
 """Nodes with Debian's fail2ban at its strictest: the aggressive mode, two strikes, and no exempt node."""
 
-import contextlib
 import re
 
 from lab.cluster import MASTER, wait_for
 from lab.network import PUBLIC, address
-from lab.runbook import read_section
 
 #: for ``Lab(packages=…)``.
 PACKAGES = ("fail2ban", "python3-systemd")
@@ -38,21 +36,9 @@ def start(lab):
     wait_for(lambda: all(lab.exec(node, status).returncode == 0 for node in lab.nodes), 60, what="fail2ban")
 
 
-@contextlib.contextmanager
-def exempt_nodes(lab):
-    """Exempt the nodes for a while, with the manual's entry."""
-    (entry,) = re.findall(r"`(ignoreip = .+?)`", read_section("Hardened hosts", "firewall.md"))
-    reload_jail(lab, f"[DEFAULT]\n{entry}\n{JAIL}")
-    yield
-    reload_jail(lab, JAIL)
+def exempt_nodes(lab, entry):
     for node in lab.nodes:
-        exempt = lab.exec(node, ["fail2ban-client", "get", "sshd", "ignoreip"], check=True).stdout
-        assert address(node, PUBLIC) not in exempt
-
-
-def reload_jail(lab, text):
-    for node in lab.nodes:
-        lab.write(node, JAIL_FILE, text)
+        lab.write(node, JAIL_FILE, f"[DEFAULT]\n{entry}\n{JAIL}")
         lab.exec(node, ["fail2ban-client", "reload"], check=True)
 
 
@@ -61,10 +47,12 @@ def list_strikes(lab, node):
     return re.findall(r"\[sshd\] Found (\S+)", lab.read(node, "/var/log/fail2ban.log"))
 
 
-def assert_no_strikes(lab):
+def assert_no_strikes(lab, allowed=None):
+    """:param allowed: ``{node: the strikes that it may have counted}``."""
     for node in lab.nodes:
         strikes = [source for source in list_strikes(lab, node) if source != address(MASTER, PUBLIC)]
-        assert not strikes, lab.exec(node, ["journalctl", "-u", "ssh", "--grep=closed|reset|kex_"]).stdout
+        log = ["journalctl", "-u", "ssh", "--grep=closed|reset|kex_"]
+        assert len(strikes) <= (allowed or {}).get(node, 0), lab.exec(node, log).stdout
 
 
 def strike_from_master(lab):
