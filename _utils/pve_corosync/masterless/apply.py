@@ -112,11 +112,12 @@ def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
             result = start_corosync(run, findings)
         if not back.check(run):
             return result
-    if back.stopped == [run.node_name]:
-        back.order(run, "restore", digest=before.copies["local"].sha256)
+    if run.node_name in back.stopped:
+        back.order(run, "restore", [run.node_name], digest=before.copies["local"].sha256)
     elif back.stopped and back.target:
         with contextlib.suppress(LockHeld), run.hold_locks():
             roll_back(run, back.target)
+        back.restore_quorum(run)
     run.refresh_and_select_layout()
     run.verdict = None
     back.add_to_report(run.report)

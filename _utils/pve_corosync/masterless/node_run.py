@@ -37,6 +37,7 @@ from pve_corosync.run import logins
 from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.layout_choice import LayoutChoice
 from pve_corosync.run.layout_run import LayoutRun
+from pve_corosync.run.step_back import WRITE_S
 from pve_corosync.run.survey import Purpose, complete_facts
 
 #: a node renews its record if one of these has changed.
@@ -269,6 +270,8 @@ class NodeRun(LayoutRun):
             deadline = min(deadline - part_s, end - self.backend.elapsed())
             if not missing or deadline <= 0:
                 return missing
+            if conditions.get("writable"):  # a slow write must fit into one part
+                part_s = max(part_s, WRITE_S)
 
     def is_step_refused(self, findings: list[Finding]) -> bool:
         """Return whether findings refuse the local step; if so, they replace the verdict."""

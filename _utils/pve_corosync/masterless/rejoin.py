@@ -83,9 +83,12 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
     if step and run.test:
         return _preview_start(run, findings, step)
     failed: list[Finding] = []
+    missing: list[str] = []
     if step:
         run.before = run.observed
         step, failed, reasons = _start_with_file(run, step)
+        if not failed and not reasons:
+            missing = run.wait_for(quorate=True, writable=True, deadline=run.patience)
         findings = run.refresh_and_select_layout()
     if reasons or not step:
         run.verdict = {}
@@ -93,9 +96,12 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
             run.request, run.observed, reasons, run.rejoin_only
         )
         return run.ends("refused", format_message("alone-stopped"), *findings, item)
+    has_joined = run.rejoin_only and run.local_node.quorate
+    if has_joined and missing and run.patience:
+        failed = [_describe_failed_start(run, step, missing)]
     if failed:
         result = run.ends("failed", step.text, *failed)
-    elif run.rejoin_only and run.local_node.quorate:
+    elif has_joined:
         run.report["joined"] = [run.node_name]
         result = end_as_member(run, "reached", "alone-joined")
     else:
@@ -141,7 +147,6 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
             return step, failed, []
         if was_running:
             run.add_row(step.text, nodes, {}, started)
-            run.wait_for(quorate=True, writable=True, deadline=run.patience)
             return step, [], []
         run.refresh_and_select_layout()
         if run.local_node.runs:
@@ -161,14 +166,15 @@ def _start_daemon(run: NodeRun, step: Step) -> list[Finding]:
     error = run.backend.start()
     missing = [error] if error else run.wait_for(version=step.version, deadline=START_TIMEOUT_S)
     if missing:
-        failed = [
-            found("step-failed", "start", node=run.node_name, words={"text": step.text, "missing": missing})
-        ]
+        failed = [_describe_failed_start(run, step, missing)]
         run.add_row(step.text, [run.node_name], texts_by_node(failed), started)
         return failed
     run.add_row(step.text, [run.node_name], {}, started)
-    run.wait_for(quorate=True, writable=True, deadline=run.patience)
     return []
+
+
+def _describe_failed_start(run: NodeRun, step: Step, missing: list[str]) -> Finding:
+    return found("step-failed", "start", node=run.node_name, words={"text": step.text, "missing": missing})
 
 
 def _preview_start(run: NodeRun, findings: list[Finding], step: Step) -> Result:

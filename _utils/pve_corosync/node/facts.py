@@ -132,9 +132,7 @@ def gather_facts(
         report["pauses"] = pause_record.parse_log(logged, time.time())
     if node.is_stopped and boot.has_quit_on_old_file():
         report["quit_on_old_file"] = True
-    if node.quorate and node.writable:
-        step_back.forget()
-    elif step_back.is_noted():
+    if step_back.renew_note(node):
         report["stepped_back"] = True
     if node.runs and boot.has_changed_since_start(AUTHKEY):
         report["has_newer_key"] = True

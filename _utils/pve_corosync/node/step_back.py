@@ -76,6 +76,16 @@ def restore_file(digest: str) -> None:
             files.replace(files.path(files.LOCAL_CONF), data, None)
 
 
+def renew_note(node: Node) -> bool:
+    """Delete the note if the node has quorum again; return whether the note still exists.
+
+    The node's facts may be older than the stop, so systemd is asked whether Corosync still runs.
+    """
+    if is_noted() and node.quorate and node.writable and daemon.read_unit_state()["state"] == "active":
+        forget()
+    return is_noted()
+
+
 def is_noted() -> bool:
     return files.read(files.path(NOTE)) is not None
 

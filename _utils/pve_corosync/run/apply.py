@@ -90,6 +90,7 @@ def apply(
         if result == "failed" and run.steps_back():
             if step_back.stopped and step_back.target:
                 _roll_back(run, rollback, step_back.target)
+                step_back.restore_quorum(run)
             step_back.add_to_report(run.report)
         elif result == "failed" and rollback.is_due and rollback.target:
             if evidence := _reuse_evidence(run):  # a rollback that is refused gathers no newer facts

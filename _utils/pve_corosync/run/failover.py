@@ -352,12 +352,11 @@ class FailoverRun:
     def _stop(self, outcome: PhaseOutcome) -> None:
         # A lossy path may pass the writes of the link change by luck, and stall those of a later phase.
         is_in_doubt = outcome.outage or (outcome.phase is LINKS and outcome.report["result"] == "failed")
-        if (
-            is_in_doubt
-            and not self.step_back.has_acted
-            and self.step_back.check(Run(self.request, self.facts))
-        ):
-            self.step_back.add_to_report(outcome.report)
+        back = self.step_back
+        back.target = None  # no rollback follows, so a stop cannot end a stall among the members
+        is_futile = back.has_acted or (outcome.outage and back.has_own_fault(outcome.outage.observation[0]))
+        if is_in_doubt and not is_futile and back.check(Run(self.request, self.facts)):
+            back.add_to_report(outcome.report)
             self.facts.gather()
         self._record(outcome)
         self.is_abandoned = any(earlier.has_lost_network for earlier in self.outcomes)

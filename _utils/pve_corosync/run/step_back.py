@@ -100,25 +100,40 @@ class StepBack:
         """Stop Corosync on the joiners, and start it again if the writes do not return."""
         self.has_acted = True
         self.stopped = self.joiners  # a node may have stopped although its answer is lost
-        self.order(run, "stop")
-        if self.target and self._has_own_fault(run):
-            return  # only the rollback brings the writes back
+        self.order(run, "stop", self.stopped)
+        if self.target:
+            request = run.request.with_skipped(self.stopped)
+            if self.has_own_fault(complete_facts(request, run.backend, run.backend.gather()[0])):
+                return  # only the rollback brings the writes back
         tests = try_writes(run, self.members, 1.5 * self.stall_s)
         if tests and not any(test["can_write"] for test in tests.values()):
-            self.outcome = "unconfirmed" if self.order(run, "start") else "in-vain"
-            self.stopped = []
+            self._start_joiners(run)
 
-    def _has_own_fault(self, run: Run) -> bool:
+    def restore_quorum(self, run: Run) -> None:
+        """Start the stopped nodes if the others have lost quorum in the rollback, and have no newer file."""
+        tests = try_writes(run, self.members, 0)
+        if not (self.before and tests) or any(test["can_write"] for test in tests.values()):
+            return
+        if majority.has_quorum_alone(self.before, tests):
+            return
+        nodes = run.backend.gather()[0].answered
+        versions = {name: node.copies["local"].version or 0 for name, node in nodes.items()}
+        if all(versions.get(name) == max(versions.values(), default=0) for name in self.stopped):
+            self._start_joiners(run)
+
+    def _start_joiners(self, run: Run) -> None:
+        self.outcome = "unconfirmed" if self.order(run, "start", self.stopped) else "in-vain"
+        self.stopped = []
+
+    def has_own_fault(self, observed: Cluster) -> bool:
         """Return whether Corosync sends on an unstable path within the majority."""
-        request = run.request.with_skipped(self.stopped)
-        observed = complete_facts(request, run.backend, run.backend.gather()[0])
         return any({*ends} <= {*self.members} for ends in quality.list_disturbing_paths(observed))
 
-    def order(self, run: Run, action: str, **more: str | None) -> list[str]:
-        """Call ``corosync.step_back`` on the stopped nodes, and return those on which it has failed."""
-        text = format_message(f"step-back/{action}", nodes=self.stopped)
+    def order(self, run: Run, action: str, nodes: list[str], **more: str | None) -> list[str]:
+        """Call ``corosync.step_back`` on these nodes, and return those on which it has failed."""
+        text = format_message(f"step-back/{action}", nodes=nodes)
         run.backend.warn(text)
-        errors = run.ask(self.stopped, "corosync.step_back", _encode(action=action, **more), ORDER_S)[1]
+        errors = run.ask(nodes, "corosync.step_back", _encode(action=action, **more), ORDER_S)[1]
         run.backend.write_journal("stepping back", text=text, errors=errors)
         return sorted(errors)
 

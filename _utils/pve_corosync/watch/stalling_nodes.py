@@ -52,7 +52,8 @@ def confirm_stall(run: Run, seen: Answers, nodes: list[str], policy: WatchPolicy
     """Return the decision to stop these nodes if a test write fails everywhere, and the others have quorum.
 
     The write gets what is left of the time for a stall, or of ``hold``. A node whose card is busy is left
-    alone: its network may only be full, because a faulty one passes hardly any traffic.
+    alone: its network may only be full, because a faulty one passes hardly any traffic. If just one path
+    is lossy, that holds for the cards at both of its ends.
     """
     view = seen.facts.view
     cluster = view.cluster
@@ -61,7 +62,8 @@ def confirm_stall(run: Run, seen: Answers, nodes: list[str], policy: WatchPolicy
     tests = step_back.try_writes(run, [*cluster.members], left_s)
     if not tests.keys() >= {*nodes} or any(test["can_write"] for test in tests.values()):
         return None
-    for name in nodes:
+    ends = set.intersection(*({*pair} for pairs in view.disturbing.values() for pair in pairs))
+    for name in ends.union(nodes) & tests.keys():
         node, busy = cluster.node(name), tests[name].get("busy_cards") or ()
         addresses = [view.get_addresses(network)[name] for network in view.disturbing]
         if any(node.list_cards(address).intersection(busy) for address in addresses):

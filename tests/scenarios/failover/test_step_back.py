@@ -67,9 +67,9 @@ def is_stopped(world, node="pve3"):
     return not world.sim.daemons[node].runs
 
 
-def reboot(world):
-    world.power_off("pve3")
-    world.boot("pve3")
+def reboot(world, node="pve3"):
+    world.power_off(node)
+    world.boot(node)
     world.settle()
 
 
@@ -264,3 +264,50 @@ def test_slow_writes_stop_no_node():
         Fault(world, STEP, lambda world: setattr(world.sim, "write_seconds", lambda name: 5))
         run(world, FAILOVER)
         assert STEP_BACK not in world.called and all(map(world.sim.has_quorum, ALL))
+
+
+def test_a_later_stall_of_a_member_stops_no_other_node():
+    with open_cut_cable() as world:
+        Fault(world, "pve_node.names", lose_public("pve1"))
+        assert run(world, FAILOVER)["retcode"] == 1
+        assert STEP_BACK not in world.called
+
+
+def test_a_node_is_started_again_if_a_member_goes_off_in_the_rollback():
+    def strike(world):
+        world.power_off("pve2")
+        world.sim.repair("public")
+
+    with open_cut_cable() as world:
+        Fault(world, STEP, lose_public(None))
+        Fault(world, STEP_BACK, lambda world: Fault(world, "corosync.stage", strike))
+        assert run(world, FAILOVER)["retcode"] == 1
+        assert list_writers(world) == ["pve1", "pve3"]
+
+
+def test_one_of_two_stopped_nodes_does_not_repeat_its_join_at_boot():
+    with open_world("guide/5/generated") as world:
+        world.sim.dead = {("private", node, peer) for node in ("pve4", "pve5") for peer in ALL}
+        world.settle()
+        world.has_master = False
+        world.type(CONSOLE, ["pve1"])
+        world.on_change = lambda: lose_public("pve4")(world)
+        assert "stepped-back" in list_codes(world.type(CONSOLE, ["pve4"])[0])
+        reboot(world, "pve4")
+        assert list_writers(world) == ALL
+
+
+def test_a_rejoin_that_cannot_step_back_reports_no_success():
+    with open_lossy_return() as world:
+        for name in MAJORITY:
+            world.nodes.returns["corosync.try_write", name] = "'corosync.try_write' is not available."
+        report = rejoin(world)
+        assert not list_writers(world) and not is_stopped(world)
+        assert report["retcode"] == 1 and "step-failed" in list_codes(report)
+
+
+def test_slow_writes_fail_no_rejoin():
+    with open_lossy_return() as world:
+        world.sim.repair("public")
+        world.sim.write_seconds = lambda name: 5
+        assert rejoin(world)["retcode"] == 0 and not is_stopped(world)

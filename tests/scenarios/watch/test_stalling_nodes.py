@@ -4,7 +4,7 @@ import pytest
 from pve_corosync.cluster.ha import SAFE_LOSS
 
 from tests.support.simulator.failback_site import run
-from tests.support.simulator.second_fault import Stalls, list_writers
+from tests.support.simulator.second_fault import Fault, Stalls, list_writers
 
 pytestmark = pytest.mark.slow
 
@@ -137,3 +137,22 @@ def test_the_stopped_node_is_started_when_the_others_lose_quorum(open_last_netwo
     for _ in range(2):
         check(world, 10)
     assert list_writers(world) == ["pve1", "pve3"]
+
+
+def test_a_pause_during_the_last_test_write_prevents_the_stop(open_last_network):
+    world = open_last_network()
+    world.sim.lose("private", 30, "pve3")
+    fault = Fault(world, "corosync.try_write", pause_watch)
+    check(world)
+    assert fault.has_struck and STEP_BACK not in world.called
+
+
+@pytest.mark.parametrize(("busy", "stopped"), [("pve1", []), ("pve2", ["pve3"])])
+def test_loss_on_a_single_path_stops_no_node_while_either_end_is_busy(open_last_network, busy, stopped):
+    world = open_last_network()
+    world.sim.lose("private", 30, "pve3")
+    loss = world.sim.loss
+    world.sim.loss = lambda net, *ends: 0 if "pve2" in ends else loss(net, *ends)
+    world.nodes.busy_nodes.add(busy)
+    check(world)
+    assert list_stopped(world) == stopped

@@ -41,6 +41,14 @@ def test_a_stop_is_noted_until_the_start_and_kills_only_a_busy_daemon(programs, 
     assert not step_back.is_noted()
 
 
+@pytest.mark.parametrize("state", ["active", "inactive"])
+def test_facts_from_before_the_stop_do_not_delete_its_note(programs, state):
+    step_back.stop_corosync()
+    programs["systemctl show"] = f"ActiveState={state}\n"
+    assert step_back.renew_note(mock.Mock(quorate=False))
+    assert step_back.renew_note(mock.Mock(quorate=True, writable=True)) == (state == "inactive")
+
+
 def test_only_the_backup_with_the_digest_is_restored(programs):
     for data in (b"first", b"second"):
         files.back_up(files.LOCAL_COPIES, data)
