@@ -178,6 +178,20 @@ def test_the_watch_starts_the_node_again_if_the_others_lose_quorum():
         assert list_writers(world) == ["pve1", "pve3"]
 
 
+@pytest.mark.parametrize("has_spare", [False, True])
+def test_the_watch_starts_the_node_for_a_member_that_is_cut_off_unless_a_failover_helps(has_spare):
+    with open_cut_cable() as world:
+        world.pillar["watch"] = {"failover": "auto"}
+        Fault(world, STEP, lose_public())
+        run(world, FAILOVER)
+        cut = {(net, "pve2", peer) for net in ("private", "public") for peer in ("pve1", "pve3")}
+        world.sim.dead = {"private"} if has_spare else cut
+        world.settle()
+        for _ in range(2):
+            run(world, CHECK)
+        assert list_writers(world) == (MAJORITY if has_spare else ["pve1", "pve3"])
+
+
 @pytest.mark.parametrize("first, second", [("pve1", "pve3"), ("pve3", "pve1")])
 def test_a_failover_on_the_consoles_steps_back(first, second):
     with open_cut_cable() as world:
