@@ -85,7 +85,9 @@ def _advise_all(diagnosis: Diagnosis) -> Advice:
     if diagnosis.is_split():
         position = locate(diagnosis.observed.as_seen_by(*diagnosis.with_quorum), diagnosis.layouts)
         first = position.current if position.active else diagnosis.wanted
-        return Advice("quorum", down, failover_choice.choose_failover(diagnosis, first))
+        failover = failover_choice.choose_failover(diagnosis, first)
+        if not _delays_stop(diagnosis, failover):
+            return Advice("quorum", down, failover)
     # Corosync sends on an unstable network, and no other network is better. Advise no failover: writes stall,
     # so even a move of the node names would hang.
     if diagnosis.networks.disturbing:
@@ -101,6 +103,18 @@ def _advise_all(diagnosis: Diagnosis) -> Advice:
             failover = failover_choice.choose_move(diagnosis, down)
         return Advice("traffic", down, failover)
     return Advice("", down)
+
+
+def _delays_stop(diagnosis: Diagnosis, failover: Failover) -> bool:
+    """Return whether a failover has no better link for the stalling paths, and a minority can be stopped."""
+    view = diagnosis.networks
+    if not failover.layout or not view.disturbing:
+        return False
+    stalling = {*itertools.chain(*view.disturbing.values())}
+    for name in diagnosis.list_networks(failover.layout):
+        if stalling.isdisjoint([*view.cut.get(name, ()), *view.unstable.get(name, ())]):
+            return False
+    return bool(find_stalling_minority(diagnosis))
 
 
 def find_stalling_minority(diagnosis: Diagnosis) -> list[str]:

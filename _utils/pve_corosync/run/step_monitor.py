@@ -17,6 +17,8 @@ from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.networks import new_links, reach
 from pve_corosync.cluster.node import Burst
 from pve_corosync.cluster.run_locks import drop_dead_locks
+from pve_corosync.diagnosis.advice import find_stalling_minority
+from pve_corosync.diagnosis.diagnosis import diagnose_request
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.plan.plan import Plan, Step
@@ -118,11 +120,16 @@ class StepMonitor:
         )
 
     def _can_other_plan_help(self, observed: Cluster, spares_layout: bool) -> bool:
-        """Return whether another layout helps the nodes that answer, or a plan that blocks a further link."""
+        """Return whether something else helps the nodes that answer.
+
+        That is another layout, a plan that blocks a further link, or the stop of a minority with a bad path.
+        """
         request = self.request.with_skipped(sorted({*self.request.nodes} - observed.answered.keys()))
         if spares_layout and plan_request(request, observed).blocked_links - self.plan.blocked_links:
             return True
-        return choose_next_layout(request, observed, has_failed=True) is not None
+        if choose_next_layout(request, observed, has_failed=True):
+            return True
+        return bool(find_stalling_minority(diagnose_request(request, observed)))
 
     def _view(self, observed: Cluster) -> reach.NetworkView:
         return reach.view_networks(self.request.view(observed))
