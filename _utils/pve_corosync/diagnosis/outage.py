@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from pve_corosync import commands
-from pve_corosync.cluster import absent_members, quorum_loss
+from pve_corosync.cluster import absent_members, majority, quorum_loss
 from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.node import Presence
 from pve_corosync.diagnosis import detached_nodes, rejoin
@@ -278,7 +278,7 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
         return format_message("blocked/code", nodes=diagnosis.without_code), diagnosis.sync_command()
     if diagnosis.keyless:
         return format_message("blocked/key"), diagnosis.accept_key_command()
-    sources = [*_list_vote_sources(diagnosis)] or [(_explain_held_start(diagnosis), Command())]
+    sources = [*_list_vote_sources(diagnosis)] or [_explain_held_start(diagnosis)]
     text, command = sources[0]
     notes = [*command.notes]
     for other_text, other in sources[1:]:
@@ -289,12 +289,17 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
     return text, replace(command, notes=notes)
 
 
-def _explain_held_start(diagnosis: Diagnosis) -> str:
+def _explain_held_start(diagnosis: Diagnosis) -> tuple[str, Command]:
     """Return why a stopped Corosync may not be started, or else only that no failover helps."""
+    cluster = diagnosis.topology.cluster
     for node in diagnosis.stopped_on:
-        if obstacles := rejoin.list_network_obstacles(diagnosis.topology.cluster, node, diagnosis.layout):
-            return format_message("blocked", why=obstacles[0])
-    return format_message("repair/votes")
+        obstacles = rejoin.list_network_obstacles(cluster, node, diagnosis.layout)
+        if obstacles and majority.is_held_back(cluster, node):
+            start = diagnosis.node_command([node], f"{commands.REJOIN} force=network-unstable")
+            return format_message("held-back", node=node), Command(notes=start.format_note("held-back/force"))
+        if obstacles:
+            return format_message("blocked", why=obstacles[0]), Command()
+    return format_message("repair/votes"), Command()
 
 
 def _offer_unencrypted(

@@ -113,6 +113,8 @@ price/runtime-unreadable | Corosync hangs
 price/cut-off | cut off
 price/other | see below
 blocked | Repair this first: {why}.
+held-back | {node} has stalled all writes before. Repair its network; it may rejoin once that tests as stable.
+held-back/force | If filters keep that test from working, start it after the repair:
 unencrypted | Repair the network. A failover is refused: {why}.
 unencrypted/force | To fail over anyway, unencrypted:
 unencrypted/force-every | To fail over anyway, unencrypted, type on every node:
