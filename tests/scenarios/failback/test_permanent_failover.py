@@ -139,18 +139,21 @@ def test_a_stopped_minion_comes_first_and_status_waits_for_no_repair(fail_over):
     assert world.follow(world.ask_status()["command"])["retcode"] == 0
 
 
-def test_the_watch_sends_no_mail_afterwards(fail_over):
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_afterwards_the_watch_mails_once_if_the_pillar_still_counts_on_the_network(fail_over, is_listed):
     world = fail_over("protect")
     line = Timeline(world)
     line.watch(120)
     edit_layout(world)
+    if not is_listed:
+        delete_addresses(world)
     assert world.run("corosync.failback")["retcode"] == 0
     run_highstate(world)
     world.nodes.mails.clear()
     for wait_s in (10, 3600, 86400):
         world.nodes.sleep(wait_s)
         line.watch(line.now + 1)
-    assert len(line.reports) > 3 and world.nodes.mails == []
+    assert len(line.reports) > 3 and len(world.nodes.mails) == is_listed
     assert not [report for report in line.reports if report.get("steps")]
 
 
