@@ -19,11 +19,15 @@ from pve_corosync.run.ssh_ports import ask_ssh_ports
 from pve_corosync.tools.ssh import is_refusal
 from pve_corosync.verification.ssh_refusal import describe_refusal, lacks_our_rule
 
+#: the seconds within which pve-firewall loads a changed cluster.fw on every node.
+FIREWALL_ROUND_S = 10.0
+
 
 def check_logins(run: Run, observed: Cluster) -> list[Finding]:
     """Return an error for each thing that works at the names' present addresses, but not at their new ones.
 
-    Each login is tried once, because a refusal can earn a ban. A node that reports nothing refuses no move.
+    A refused login is not repeated, because it can earn a ban. A node that reports nothing refuses no
+    move.
 
     :param observed: The facts, with the pings of ``survey.complete_facts``.
     """
@@ -32,7 +36,11 @@ def check_logins(run: Run, observed: Cluster) -> list[Finding]:
     cluster = run.request.view(observed)
     addresses = phases.wanted_primary(run.request.layout)
     movers = _list_movers(cluster)
-    staged = _log_in(run, {name: addresses[name] for name in movers})
+    targets = {name: addresses[name] for name in movers}
+    staged = _log_in(run, targets)
+    if _may_lag(cluster, _list_logins(staged), addresses):
+        run.backend.sleep(FIREWALL_ROUND_S)
+        staged = _log_in(run, targets)
     findings = _check_ssh(run, cluster, _list_logins(staged))
     # A console tests these only from its own node, so it must not stop a move that another one has begun.
     if not run.request.console or len(movers) == len(cluster.members):
@@ -41,6 +49,17 @@ def check_logins(run: Run, observed: Cluster) -> list[Finding]:
         item["forceable"] = True
         item["remedy"] = format_message("ssh-force", remedy=item["remedy"], code=item["code"])
     return errors(findings, run.request.force)
+
+
+def _may_lag(cluster: Cluster, logins: dict[tuple[str, str], str], addresses: dict[str, str]) -> bool:
+    """Return whether a port is closed that our rule in cluster.fw opens, and no login was refused.
+
+    The same highstate may have just written that rule, and each node loads it in its own time.
+    """
+    failed = {pair: error for pair, error in logins.items() if error}
+    admitted = {address for node in cluster.members.values() for address in node.pve_firewall_peers or ()}
+    has_rule = any(addresses[source] in admitted for source, _target in failed)
+    return has_rule and not any(map(is_refusal, failed.values()))
 
 
 def _check_ssh(run: Run, cluster: Cluster, logins: dict[tuple[str, str], str]) -> list[Finding]:
