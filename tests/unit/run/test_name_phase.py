@@ -21,6 +21,7 @@ def test_names_first_then_the_addresses_of_all_nodes_at_once_then_services():
     assert acts == [
         ("names", ["pve1", "pve2"]),
         ("stage", ["pve1", "pve2"]),  # the test of SSH
+        ("try_web_port", ["pve1", "pve2"]),
         ("names", ["pve1", "pve2"]),
         ("publish_address", ["pve1", "pve2"]),
         ("data_network", ["pve1"]),
