@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import contextlib
+import logging
+import re
 import time
 
 from pve_corosync.cluster.majority import WriteTest
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import cluster_file, daemon, files, ping, subprocesses, systemd_timer
 from pve_corosync.tools import corosync, qdevice, system
+
+log = logging.getLogger(__name__)
 
 #: exists from the stop until this node has quorum again; it stays over a boot.
 NOTE = f"{files.STATE_DIR}/stepped-back"
@@ -20,14 +24,23 @@ SYSTEMD_S = 10.0
 QUERY_S = 0.5
 #: the bytes a second from which a card counts as busy. TCP moves far less over a path with heavy loss.
 BUSY_BYTES = 1_000_000
+#: a long wait for a write looks for departed nodes this often, but leaves its last write ``LAST_WRITE_S``.
+LOOK_S = 3.0
+LAST_WRITE_S = 5.0
 
 
 def try_write(seconds: float) -> WriteTest:
     """Wait for a write to ``/etc/pve``. If none passes, report what this node's quorum could rest on."""
     began, before = time.monotonic(), _count_traffic()
-    with contextlib.suppress(files.Failed):
-        cluster_file.wait_writable(seconds, is_large=True)
-        return {"can_write": True}
+    while True:
+        left = max(0.0, began + seconds - time.monotonic())
+        is_last = left < LOOK_S + LAST_WRITE_S
+        with contextlib.suppress(files.Failed):
+            cluster_file.wait_writable(left if is_last else LOOK_S, is_large=True)
+            return {"can_write": True}
+        if is_last:
+            break
+        _drop_departed_nodes()
     if daemon.read_unit_state()["state"] != "active":
         return {"can_write": False}
     results = daemon.query("cmap", "stats", "addresses", timeout=QUERY_S)
@@ -47,6 +60,20 @@ def try_write(seconds: float) -> WriteTest:
         "reaches_arbiter": has_arbiter,
         "busy_cards": busy,
     }
+
+
+def _drop_departed_nodes() -> None:
+    """Have Corosync form its membership anew if a process group still lists a node that has left.
+
+    That happens if a node leaves while its join is being synchronized, and pmxcfs then waits for it for ever.
+    Only the next synchronization removes it (corosync 3.1.9, exec/cpg.c: joinlist_remove_zombie_pi_entries).
+    """
+    quorum = daemon.parse_output(corosync.quorum, daemon.query("quorum", timeout=QUERY_S)["quorum"])
+    groups = subprocesses.run(["corosync-cpgtool", "-d", ","], timeout=QUERY_S).out
+    listed = {int(nodeid) for nodeid in re.findall(r"(?m),(\d+)$", groups)}
+    if quorum and (departed := listed - {*quorum["members"]}):
+        log.warning("forming a new membership, because pmxcfs waits for the departed node IDs %s", departed)
+        subprocesses.run(["corosync-cmapctl", "-s", "runtime.force_gather", "str", "yes"], timeout=QUERY_S)
 
 
 def _count_traffic() -> dict[str, int]:

@@ -91,3 +91,15 @@ def test_a_failed_write_reports_the_peers_of_a_running_daemon_that_does_not_answ
             else {}
         )
         assert step_back.try_write(1) == {"can_write": False} | evidence
+
+
+@pytest.mark.parametrize("listed", [(4, 7), (4, 7, 12)])
+def test_a_new_membership_is_forced_only_for_a_departed_node_in_a_process_group(programs, listed):
+    programs["corosync-quorumtool"] = "Quorate: Yes\n"
+    programs["corosync-cpgtool"] = "GRP_NAME,PID,NODEID\n" + "".join(f"pve_dcdb_v1,99,{n}\n" for n in listed)
+    with (
+        mock.patch.object(step_back.corosync, "quorum", return_value={"members": [4, 7]}),
+        mock.patch.object(step_back.cluster_file, "wait_writable", side_effect=[files.Failed("late"), 0.1]),
+    ):
+        assert step_back.try_write(15) == {"can_write": True}
+    assert any("runtime.force_gather" in line for line in programs[None]) == (12 in listed)
