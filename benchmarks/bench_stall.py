@@ -21,6 +21,7 @@ def play_case(lab, case):
     """Play one case on a healthy cluster, and yield the majority's longest time without a write."""
     if case == "rejoin":
         lab.salt_run("corosync.watch", "pause=600", check=True)
+        lab.inject(PUBLIC, Fault("cut", 0, None))  # so that SSH has to cross the lossy cable
         yield stalling_node.play_rejoin(lab)
         return
     lab.await_watch()

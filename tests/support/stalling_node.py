@@ -63,7 +63,7 @@ def close_test_ports(lab):
 
 
 def play_rejoin(lab):
-    """The node rejoins from its console over a lossy cable, which is also the way of its SSH."""
+    """The node rejoins from its console over a lossy cable."""
     lab.exec(NODE, ["systemctl", "stop", "corosync"], check=True)
     lab.lose_packets("vrack", PERCENT, NODE)
     words = ["salt-call", "--local", "corosync.apply", "rejoin=True", "progress=True"]
@@ -73,7 +73,7 @@ def play_rejoin(lab):
             done = lab.exec(NODE, words, timeout=2 * LIMIT_S)
             if "alone-not-started" not in done.stdout:
                 break
-        assert done.returncode and "stepped-back" in done.stdout, done.stdout + done.stderr
+        assert "stepped-back" in done.stdout and is_stopped(lab), done.stdout + done.stderr
         return await_step_back(lab, monitor, since)
 
 

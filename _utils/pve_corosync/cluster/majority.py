@@ -21,7 +21,7 @@ class WriteTest(TypedDict, total=False):
     """The result of ``corosync.try_write``. It has only ``can_write`` if that is True, or Corosync is off."""
 
     can_write: bool
-    reaches: list[str]  #: the peers to which a link is connected, or whose address on a link answers
+    reaches: list[str]  #: the peers with a connected link; if Corosync is busy, those that answer a ping
     reaches_arbiter: bool
     busy_cards: list[str]  #: the interfaces that have moved much traffic meanwhile
 
@@ -32,16 +32,18 @@ def find_majority(cluster: Cluster) -> list[str]:
     The votes are counted because a node that was just cut off still reports quorum for some seconds.
     """
 
-    def can_write(group: list[str]) -> bool:
+    topology, groups = Topology(cluster), []
+    for group in topology.partitions:
         nodes = [*map(cluster.node, group)]
+        unseen = [name for name in topology.unseen_members if cluster.list_live_links(group[0], name)]
         has_device = all(node.quorum.get("qdevice_votes") for node in nodes)
-        return all(node.quorate and node.writable for node in nodes) and has_votes(cluster, group, has_device)
-
-    groups = [*filter(can_write, Topology(cluster).partitions)]
+        can_write = all(node.quorate and node.writable for node in nodes)
+        if can_write and has_votes(cluster, [*group, *unseen], has_device):
+            groups.append([*group, *unseen])
     if len(groups) != 1:
         return []
     # No UDP test may have run yet. Lost echoes that a filter can explain must not count as a stall.
-    tested = cluster.with_nodes(*(cluster.node(name).with_facts(lacks_exchange=True) for name in groups[0]))
+    tested = cluster.with_nodes(*(node.with_facts(lacks_exchange=True) for node in cluster.answered.values()))
     return [] if quality.is_quorum_disturbed(tested) else groups[0]
 
 
@@ -54,15 +56,18 @@ def has_votes(cluster: Cluster, group: Collection[str], has_device: bool) -> boo
     return own > 0 and 2 * (own + device * has_device) > sum(votes.values()) + device
 
 
-def has_quorum_alone(cluster: Cluster, tests: dict[str, WriteTest]) -> bool:
+def has_quorum_alone(cluster: Cluster, tests: dict[str, WriteTest], silent: Collection[str] = ()) -> bool:
     """Return whether the nodes of these failed test writes are known to have quorum without any other node.
 
     Their membership does not show that, because it keeps changing while a member's path loses packets.
+
+    :param silent: Members that count without an answer of their own, if all that have answered reach them.
     """
     running = {name: test for name, test in tests.items() if test.get("reaches") is not None}
     are_connected = all(two in running[one]["reaches"] for one, two in itertools.permutations(running, 2))
     has_device = all(test.get("reaches_arbiter") for test in running.values())
-    return are_connected and has_votes(cluster, running, has_device)
+    reached = [name for name in silent if running and all(name in row["reaches"] for row in running.values())]
+    return are_connected and has_votes(cluster, [*running, *reached], has_device)
 
 
 def is_held_back(cluster: Cluster, name: str) -> bool:

@@ -12,6 +12,7 @@ import json
 import logging
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from concurrent import futures
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -252,7 +253,7 @@ class LocalBackend(base.BaseBackend):
                 own: self._here(function, kwarg)
             }
         if function in ("corosync.try_write", "corosync.step_back"):
-            return self._call_here_first(nodes, function, kwarg, wait)
+            return self._call_here_first(nodes, function, kwarg, wait, grace)
         if function == "corosync.time_write":
             return self._time_writes(nodes)
         if function == "corosync.ping":
@@ -277,14 +278,27 @@ class LocalBackend(base.BaseBackend):
                 on_response(name, answer)
         return answers
 
-    def _call_here_first(self, nodes: Collection[str], function: str, kwarg: dict, wait: float) -> dict:
-        """Call a function whose argument is encoded for ssh. A write that passes here asks no peer."""
+    def _call_here_first(
+        self, nodes: Collection[str], function: str, kwarg: dict, wait: float, grace: float | None
+    ) -> dict:
+        """Call a function whose argument is encoded for ssh. A write that passes here asks no peer.
+
+        :param grace: The seconds to wait for the other peers once one has answered; None for no limit.
+        """
         own, call = self.request.node_name, json.loads(bytes.fromhex(kwarg["request"]))
         answers = {own: self._here(function, kwarg)} if own in nodes else {}
         if answers and answers[own]["return"] == {"can_write": True}:
             return answers
         call |= {"seconds": 0} if answers else {}  # this node has waited for all
-        return answers | self.sight.peers.salt_all({*nodes} - {own}, function, call, wait)
+        pool = ThreadPoolExecutor(len(nodes))
+        asked = {
+            pool.submit(self.sight.peers.salt, name, function, call, wait): name for name in {*nodes} - {own}
+        }
+        pool.shutdown(wait=False)
+        for future in futures.as_completed(asked):
+            if future.result()["success"]:
+                break
+        return answers | {asked[future]: future.result() for future in futures.wait(asked, grace).done}
 
     def _ping(self, nodes: Collection[str], kwarg: dict) -> dict[str, dict]:
         """Ping from here, and have the peers test the paths between them.

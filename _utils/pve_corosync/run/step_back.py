@@ -90,9 +90,11 @@ class StepBack:
         if left > HANGING_S and not may_wait:
             return False
         tests = try_writes(run, self.members, left)
+        # A console may have to ask over the lossy path, where a login often fails, and a second is too late.
+        silent = {*self.members} - tests.keys() if run.request.console else ()
         if any(test["can_write"] for test in tests.values()):
             self.restart_clock(run)
-        elif majority.has_quorum_alone(self.before, tests):
+        elif majority.has_quorum_alone(self.before, tests, silent):
             self.stop_joiners(run)
         return self.has_acted
 

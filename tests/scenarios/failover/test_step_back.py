@@ -156,6 +156,16 @@ def test_a_rejoin_steps_back_and_is_repeated_only_after_the_repair(way):
         assert list_writers(world) == ALL
 
 
+@pytest.mark.parametrize("is_off", [False, True])
+def test_a_console_that_cannot_log_in_to_a_member_relies_on_what_the_other_reaches(is_off):
+    with open_lossy_return() as world:
+        answers = world.nodes.answers
+        world.nodes.answers = lambda name: name != "pve2" and answers(name)
+        world.on_change = lambda: is_off and world.power_off("pve2")
+        assert rejoin(world)["retcode"] == 1
+        assert is_stopped(world) != is_off and world.sim.has_quorum("pve1")
+
+
 def test_a_forced_rejoin_is_tried_again_and_steps_back_again():
     with open_lossy_return() as world:
         assert "stepped-back" in list_codes(rejoin(world))
