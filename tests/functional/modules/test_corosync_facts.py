@@ -585,7 +585,7 @@ def test_a_receive_endangers_only_a_guest_of_this_node(node, monkeypatch):
     ids = {"200": {"node": files.host()}, "201": {"node": files.host()}, "300": {"node": "other"}}
     node.file("etc/pve/.vmlist", json.dumps({"ids": ids}))
     kinds = {"200": "receive", "201": "send", "300": "receive", "999": "receive"}
-    running = [{"guest": vmid, "kind": kind, "job": f"{vmid}-0"} for vmid, kind in kinds.items()]
+    running = [{"guest": vmid, "kind": kind, "job": f"{vmid}-0", "pid": 7} for vmid, kind in kinds.items()]
     monkeypatch.setattr(transfers, "find_transfers", lambda table: dict(enumerate(running)))
     node.tool("cat", 'case "$1" in *.vmlist) sleep 2;; esac; exec /bin/cat "$@"')  # a busy node
     facts = node.salt["corosync.facts"]()
@@ -594,8 +594,7 @@ def test_a_receive_endangers_only_a_guest_of_this_node(node, monkeypatch):
 
 def test_a_receive_for_a_guest_of_unknown_place_is_a_problem(node, monkeypatch):
     (node.root / "etc/pve/.vmlist").mkdir()
-    monkeypatch.setattr(
-        transfers, "find_transfers", lambda table: {7: {"guest": "200", "kind": "receive", "job": "200-0"}}
-    )
+    receive = {"guest": "200", "kind": "receive", "job": "200-0", "pid": 7}
+    monkeypatch.setattr(transfers, "find_transfers", lambda table: {7: receive})
     (problem,) = node.salt["corosync.facts"]()["problems"]
     assert ".vmlist" in problem and "200" in problem

@@ -351,7 +351,7 @@ def repaired(build):
     return site
 
 
-@pytest.mark.parametrize("words", ["apply nominal", "apply", "apply nominal names=True"])
+@pytest.mark.parametrize("words", ["apply nominal", "failback", "apply nominal names=True"])
 def test_the_failback_restores_what_the_consoles_moved(repaired, words):
     assert repaired.call(words)["result"] == "reached" and repaired.state == repaired.home
 
