@@ -54,8 +54,8 @@ task-hangs/can-stop |
 migration-target | the target
 task-hangs/backup | a backup runs on {node}, and the server {address} has not answered for {seconds} s. It holds /var/run/vzdump.lock and its guest's lock `backup`, and a VM's writes may wait for it
     -> on {node}: pvenode task log '{task}'; to cancel it: pvesh delete '/nodes/{node}/tasks/{task}'
-replication-held | replication was not restarted, because HA is armed and its traffic could disturb Corosync's last link. The jobs run on their schedule
-    -> to run them now despite the risk: {command}
+replication-held | HA is armed, so replication is left to its schedule
+    -> to run it now despite the risk: {command}
 replication-astray | job {job} on {node}: {error}
     -> first: {first}
 
