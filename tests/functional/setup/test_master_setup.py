@@ -532,6 +532,6 @@ def test_a_second_cluster_of_the_same_name_is_refused(master):
     assert master.refuse()["data"] == {"cluster": "prod", "minions": master.minions[2:]}
 
 
-@pytest.mark.parametrize("arguments", [{"tgt": None}, {"test": "Ture"}, {"protect": "maybe"}])
+@pytest.mark.parametrize("arguments", [{"tgt": 1.5}, {"test": "Ture"}, {"protect": "maybe"}])
 def test_a_wrong_argument_is_refused(master, arguments):
     assert master.refuse(**arguments)["code"] == "argument-bad"

@@ -63,6 +63,8 @@ def test_only_a_closed_port_is_excused_if_the_move_opens_the_firewall(fault, cha
     backend = build_backend(fault)
     for name in NODES:
         backend.returns["pve_node.names", name] = {"firewall": {change: ["198.51.100.0/24"]}}
+    assert list_refusing(backend) == ["pve1", "pve2"]  # Proxmox VE's firewall is off
+    backend.sim.report_firewall = lambda name: {"pve_firewall_peers": []}
     assert list_refusing(backend) == refusing
 
 

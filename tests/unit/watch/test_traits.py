@@ -9,11 +9,12 @@ from pve_corosync.watch import (
     decisions,
     other_master,
     rejoin,
+    stalling_nodes,
     timers,
     traits,
 )
 
-DECIDING = (boot_grace, cycle, decisions, other_master, rejoin, timers)
+DECIDING = (boot_grace, cycle, decisions, other_master, rejoin, stalling_nodes, timers)
 
 
 def test_the_table_has_exactly_the_answers_that_a_check_can_give():
