@@ -146,7 +146,7 @@ def _reimport_package(folder: str) -> None:
             submodules = [name for name in list(sys.modules) if name.startswith(f"{CORE}.")]
             # Wait up to IMPORT_WAIT_S until no thread is importing a submodule, because that import would
             # fail if the submodule were dropped.
-            if not any(map(_is_loading, submodules)) or time.monotonic() > end:
+            if not _is_importing() or time.monotonic() > end:
                 for name in submodules:
                     del sys.modules[name]
                 sys.modules[CORE] = package
@@ -156,8 +156,10 @@ def _reimport_package(folder: str) -> None:
         time.sleep(0.01)
 
 
-def _is_loading(name: str) -> bool:
-    return getattr(sys.modules[name].__spec__, "_initializing", False)
+def _is_importing() -> bool:
+    """Return whether a thread has a submodule's lock, which it takes before the module is in sys.modules."""
+    locks = importlib._bootstrap._module_locks  # type: ignore[attr-defined]
+    return any(name.startswith(f"{CORE}.") for name in list(locks))
 
 
 def _delete_functions(module_globals: dict) -> None:
