@@ -14,14 +14,15 @@ from tests.support.stalling_node import NODE
 #: a failover or a rejoin connects the node. In the other cases its only link turns lossy, and the public
 #: network is worse. In ``dead-spare`` that is silent, so the watch tries it first. ``reboot`` has the time
 #: of the second stall, after the stopped node has booted.
-CASES = ("failover", "rejoin", "cable", "dead-spare", "reboot")
+CASES = ("failover", "rejoin", "rejoin-ssh", "cable", "dead-spare", "reboot")
 
 
 def play_case(lab, case):
     """Play one case on a healthy cluster, and yield the majority's longest time without a write."""
-    if case == "rejoin":
+    if case.startswith("rejoin"):
         lab.salt_run("corosync.watch", "pause=600", check=True)
-        lab.inject(PUBLIC, Fault("cut", 0, None))  # so that SSH has to cross the lossy cable
+        if case == "rejoin-ssh":  # SSH has to cross the lossy cable too
+            lab.inject(PUBLIC, Fault("cut", 0, None))
         yield stalling_node.play_rejoin(lab)
         return
     lab.await_watch()

@@ -21,7 +21,7 @@ class WriteTest(TypedDict, total=False):
     """The result of ``corosync.try_write``. It has only ``can_write`` if that is True, or Corosync is off."""
 
     can_write: bool
-    reaches: list[str]  #: the peers with a connected link; if Corosync is busy, those that answer a ping
+    reaches: list[str]  #: the peers with a connected link; if there are none, those that answer a ping
     reaches_arbiter: bool
     busy_cards: list[str]  #: the interfaces that have moved much traffic meanwhile
 

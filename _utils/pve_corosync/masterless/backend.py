@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import json
 import logging
+import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from concurrent import futures
@@ -281,21 +282,25 @@ class LocalBackend(base.BaseBackend):
     def _call_here_first(
         self, nodes: Collection[str], function: str, kwarg: dict, wait: float, grace: float | None
     ) -> dict:
-        """Call a function whose argument is encoded for ssh. A write that passes here asks no peer.
+        """Call a function whose argument is encoded for ssh. A write that passes here at once asks no peer.
 
-        :param grace: The seconds to wait for the other peers once one has answered; None for no limit.
+        :param grace: The seconds to wait for the other nodes once one has answered; None for no limit.
         """
         own, call = self.request.node_name, json.loads(bytes.fromhex(kwarg["request"]))
+        has_written = threading.Event()
+
+        def ask(name: str) -> dict:
+            is_needless = own in nodes and has_written.wait(1.0)
+            return {} if is_needless else self.sight.peers.salt(name, function, call, wait)
+
+        pool = ThreadPoolExecutor(len(nodes))
+        asked = {pool.submit(ask, name): name for name in {*nodes} - {own}}
+        pool.shutdown(wait=False)
         answers = {own: self._here(function, kwarg)} if own in nodes else {}
         if answers and answers[own]["return"] == {"can_write": True}:
+            has_written.set()
             return answers
-        call |= {"seconds": 0} if answers else {}  # this node has waited for all
-        pool = ThreadPoolExecutor(len(nodes))
-        asked = {
-            pool.submit(self.sight.peers.salt, name, function, call, wait): name for name in {*nodes} - {own}
-        }
-        pool.shutdown(wait=False)
-        for future in futures.as_completed(asked):
+        for future in () if answers else futures.as_completed(asked):
             if future.result()["success"]:
                 break
         return answers | {asked[future]: future.result() for future in futures.wait(asked, grace).done}

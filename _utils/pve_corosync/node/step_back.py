@@ -48,8 +48,8 @@ def try_write(seconds: float) -> WriteTest:
     own = daemon.parse_output(corosync.ip_addresses, results["addresses"])
     node = Node(files.host(), {"addresses": own, "local": {"text": text}})
     links = daemon.parse_links(results, daemon.parse_runtime(results))
-    pings = {} if links else ping.ping_all(node, [*node.configured.values()])
     reaches = {peer for peer, rows in links.items() if any(row["connected"] for row in rows.values())}
+    pings = {} if reaches else ping.ping_all(node, [*node.configured.values()])
     reaches |= {peer for row in node.configured.values() for peer, at in row.items() if pings.get(at)}
     has_arbiter = qdevice.is_connected(subprocesses.run(qdevice.STATUS_COMMAND, timeout=QUERY_S).out)
     limit = BUSY_BYTES * (time.monotonic() - began)

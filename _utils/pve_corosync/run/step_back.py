@@ -89,12 +89,17 @@ class StepBack:
         left = self.unproven_since + self.stall_s - run.backend.elapsed()
         if left > HANGING_S and not may_wait:
             return False
-        tests = try_writes(run, self.members, left)
-        # A console may have to ask over the lossy path, where a login often fails, and a second is too late.
-        silent = {*self.members} - tests.keys() if run.request.console else ()
+        console = run.request.console
+        own = [name for name in self.joiners if console and name == console.node]
+        tests = try_writes(run, [*self.members, *own], left)
         if any(test["can_write"] for test in tests.values()):
             self.restart_clock(run)
-        elif majority.has_quorum_alone(self.before, tests, silent):
+            return False
+        # A console may have to ask over the lossy path, where a login can take a minute. So it counts the
+        # members that others reach. If none has answered, it is enough that its own node reaches one.
+        reached = {peer for name in own for peer in tests.pop(name, {}).get("reaches") or ()}
+        silent = {*self.members} - tests.keys() if console else set()
+        if (reached & silent and not tests) or majority.has_quorum_alone(self.before, tests, silent):
             self.stop_joiners(run)
         return self.has_acted
 

@@ -166,6 +166,13 @@ def test_a_console_that_cannot_log_in_to_a_member_relies_on_what_the_other_reach
         assert is_stopped(world) != is_off and world.sim.has_quorum("pve1")
 
 
+def test_a_console_that_gets_no_answer_in_time_stops_its_own_node():
+    with open_lossy_return() as world:
+        world.nodes.returns |= {("corosync.try_write", name): "timed out" for name in MAJORITY}
+        assert "stepped-back" in list_codes(rejoin(world))
+        assert list_writers(world) == MAJORITY
+
+
 def test_a_forced_rejoin_is_tried_again_and_steps_back_again():
     with open_lossy_return() as world:
         assert "stepped-back" in list_codes(rejoin(world))
@@ -323,7 +330,7 @@ def test_one_of_two_stopped_nodes_does_not_repeat_its_join_at_boot():
 
 def test_a_rejoin_that_cannot_step_back_reports_no_success():
     with open_lossy_return() as world:
-        for name in MAJORITY:
+        for name in ALL:
             world.nodes.returns["corosync.try_write", name] = "'corosync.try_write' is not available."
         report = rejoin(world)
         assert not list_writers(world) and not is_stopped(world)
