@@ -213,7 +213,8 @@ def find_missing_replicas(texts: Mapping[str, str | None], node: str) -> dict[st
     :param texts: the contents of :data:`FILES`, and of ``replication.cfg``.
     :raises ValueError: the manager's status cannot be read.
     """
-    services, affinities = Services.read(texts, 0), parse_affinities(texts)
+    services = Services.read(texts, 0)
+    affinities = parse_affinities(texts)
     covered: dict[str, set[str | None]] = {}
     for header, job in parse_sections(texts.get("replication.cfg") or "").items():
         ends = covered.setdefault(header.partition(":")[2].partition("-")[0], {node})

@@ -32,7 +32,8 @@ def find_majority(cluster: Cluster) -> list[str]:
     The votes are counted because a node that was just cut off still reports quorum for some seconds.
     """
 
-    topology, groups = Topology(cluster), []
+    topology = Topology(cluster)
+    groups = []
     for group in topology.partitions:
         nodes = [*map(cluster.node, group)]
         unseen = [name for name in topology.unseen_members if cluster.list_live_links(group[0], name)]
@@ -49,7 +50,8 @@ def find_majority(cluster: Cluster) -> list[str]:
 
 def has_votes(cluster: Cluster, group: Collection[str], has_device: bool) -> bool:
     """Return whether a group has quorum by the votes of corosync.conf, which ``pvecm expected`` ignores."""
-    votes, device = cluster.votes(), device_votes.count_expected(cluster)
+    votes = cluster.votes()
+    device = device_votes.count_expected(cluster)
     own = sum(votes.get(name, 0) for name in group)
     if "two_node" in list_enabled_options(cluster.view.quorum) and len(votes) == 2 and not device:
         return own > 0

@@ -99,7 +99,8 @@ def apply_on_node(run: NodeRun) -> Report:
 
 def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     """Change the layout or start Corosync. If that stalls a majority, take back the nodes that joined it."""
-    back, before = run.step_back, run.local_node
+    back = run.step_back
+    before = run.local_node
     peers = [name for name in run.request.peers if run.degraded and run.observed.node(name).runs]
     back.remember(run.request.view(run.observed), [run.node_name, *peers])
     if back.joiners and run.node_name in back.members:

@@ -286,7 +286,8 @@ class LocalBackend(base.BaseBackend):
 
         :param grace: The seconds to wait for the other nodes once one has answered; None for no limit.
         """
-        own, call = self.request.node_name, json.loads(bytes.fromhex(kwarg["request"]))
+        own = self.request.node_name
+        call = json.loads(bytes.fromhex(kwarg["request"]))
         has_written = threading.Event()
 
         def ask(name: str) -> dict:

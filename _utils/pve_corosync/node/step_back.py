@@ -31,7 +31,8 @@ LAST_WRITE_S = 5.0
 
 def try_write(seconds: float) -> WriteTest:
     """Wait for a write to ``/etc/pve``. If none passes, report what this node's quorum could rest on."""
-    began, before = time.monotonic(), _count_traffic()
+    began = time.monotonic()
+    before = _count_traffic()
     while True:
         left = max(0.0, began + seconds - time.monotonic())
         is_last = left < LOOK_S + LAST_WRITE_S
