@@ -151,7 +151,7 @@ class StepCall:
 
         If the step changes /etc/pve/corosync.conf, and the node that writes that file has failed, no node is
         awaited any more. The remaining nodes then get an error as their result. But if the step was given up,
-        they must first be told to end it, or the next plan would wait for their deadline.
+        the master must first have them end it, or the next plan would wait for their deadline.
         """
         pending = [n for n in self.nodes if n not in self.results]
         has_writer_failed = self.writer in self.results and not is_success(self.results[self.writer])
