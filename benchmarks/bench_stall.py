@@ -23,7 +23,9 @@ def play_case(lab, case):
         lab.salt_run("corosync.watch", "pause=600", check=True)
         if case == "rejoin-ssh":  # SSH has to cross the lossy cable too
             lab.inject(PUBLIC, Fault("cut", 0, None))
-        yield stalling_node.play_rejoin(lab)
+            yield stalling_node.play_rejoin(lab, stalling_node.rejoin_as_cable_turns_lossy)
+        else:
+            yield stalling_node.play_rejoin(lab)
         return
     lab.await_watch()
     if case != "failover":

@@ -5,6 +5,7 @@ Each ``play_`` function returns the longest time in which pve1 or pve2 completed
 
 import contextlib
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from pve_corosync.tools.packets import PORTS
 
@@ -20,6 +21,8 @@ CLOSED_PORTS = (
     "table inet closed { chain tests { type filter hook input priority 0;"
     f" udp dport {min(PORTS)}-{max(PORTS)} drop; }}; }}"
 )
+DROP_IN, GO = "/run/systemd/system/corosync.service.d/hold.conf", "/run/start-corosync"
+HOLD = f"[Service]\nExecStartPre=/bin/sh -c 'until test -e {GO}; do sleep 0.05; done'\n"
 
 
 def is_stopped(lab):
@@ -62,17 +65,49 @@ def close_test_ports(lab):
         lab.exec(NODE, ["nft", "delete", "table", "inet", "closed"])
 
 
-def play_rejoin(lab):
-    """The node rejoins from its console over a lossy cable."""
-    lab.exec(NODE, ["systemctl", "stop", "corosync"], check=True)
-    lab.lose_packets("vrack", PERCENT, NODE)
+def rejoin(lab):
     words = ["salt-call", "--local", "corosync.apply", "rejoin=True", "progress=True"]
-    with close_test_ports(lab), StabilityMonitor(lab, MAJORITY) as monitor:
+    return lab.exec(NODE, words, timeout=2 * LIMIT_S)
+
+
+def rejoin_over_lossy_cable(lab):
+    lab.lose_packets("vrack", PERCENT, NODE)
+    with close_test_ports(lab):
         for _try in range(5):  # the loss can also fail an SSH login, and the start is then refused
-            since = time.time()
-            done = lab.exec(NODE, words, timeout=2 * LIMIT_S)
+            done = rejoin(lab)
             if "alone-not-started" not in done.stdout:
                 break
+    return done
+
+
+def rejoin_as_cable_turns_lossy(lab):
+    """Hold the start of Corosync until the cable is lossy.
+
+    If SSH has no other path, an earlier loss fails the logins before the start, which is then refused.
+    """
+
+    def is_starting():
+        return lab.exec(NODE, ["systemctl", "is-active", "corosync"]).stdout.strip() == "activating"
+
+    script = f"mkdir -p $(dirname {DROP_IN}) && cat > {DROP_IN} && systemctl daemon-reload"
+    lab.exec(NODE, ["sh", "-c", script], stdin=HOLD, check=True)
+    try:
+        with ThreadPoolExecutor(1) as pool:
+            command = pool.submit(rejoin, lab)
+            wait_for(lambda: command.done() or is_starting(), LIMIT_S, every=0.1, what="Corosync's start")
+            lab.lose_packets("vrack", PERCENT, NODE)
+            lab.exec(NODE, ["touch", GO], check=True)
+            return command.result()
+    finally:
+        lab.exec(NODE, ["sh", "-c", f"rm -f {DROP_IN} {GO} && systemctl daemon-reload"])
+
+
+def play_rejoin(lab, type_rejoin=rejoin_over_lossy_cable):
+    """The node rejoins from its console, and its cable loses packets."""
+    lab.exec(NODE, ["systemctl", "stop", "corosync"], check=True)
+    with StabilityMonitor(lab, MAJORITY) as monitor:
+        since = time.time()
+        done = type_rejoin(lab)
         assert "stepped-back" in done.stdout and is_stopped(lab), done.stdout + done.stderr
         return await_step_back(lab, monitor, since)
 
