@@ -23,6 +23,7 @@ class WriteTest(TypedDict, total=False):
     can_write: bool
     reaches: list[str]  #: the peers with a connected link; if there are none, those that answer a ping
     reaches_arbiter: bool
+    membership: list[str]  #: empty while Corosync synchronizes a new one, because it answers no query then
     busy_cards: list[str]  #: the interfaces that have moved much traffic meanwhile
 
 
@@ -70,6 +71,21 @@ def has_quorum_alone(cluster: Cluster, tests: dict[str, WriteTest], silent: Coll
     has_device = all(test.get("reaches_arbiter") for test in running.values())
     reached = [name for name in silent if running and all(name in row["reaches"] for row in running.values())]
     return are_connected and has_votes(cluster, [*running, *reached], has_device)
+
+
+def can_leave(cluster: Cluster, members: Collection[str], own: WriteTest, pinging: Collection[str]) -> bool:
+    """Return whether a joiner's own failed test write shows that the earlier members have quorum without it.
+
+    If the joiner's membership has quorum, only the members in it count. Other joiners never do, because they
+    may leave at the same moment. A member must also answer now, because a membership outlasts a dead node.
+
+    :param pinging: The nodes that answer a ping. At 30 % loss, a link is down for half of the time.
+    """
+    has_device = bool(own.get("reaches_arbiter"))
+    others = {*pinging, *(own.get("reaches") or ())}.intersection(members)
+    if has_votes(cluster, own.get("membership") or (), has_device):
+        others.intersection_update(own["membership"])
+    return own.get("reaches") is not None and has_votes(cluster, others, has_device)
 
 
 def is_held_back(cluster: Cluster, name: str) -> bool:

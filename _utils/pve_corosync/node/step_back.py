@@ -44,7 +44,7 @@ def try_write(seconds: float) -> WriteTest:
         _drop_departed_nodes()
     if daemon.read_unit_state()["state"] != "active":
         return {"can_write": False}
-    results = daemon.query("cmap", "stats", "addresses", timeout=QUERY_S)
+    results = daemon.query("cmap", "stats", "addresses", "quorum", timeout=QUERY_S)
     text = files.read_text(files.path(files.LOCAL_CONF))
     own = daemon.parse_output(corosync.ip_addresses, results["addresses"])
     node = Node(files.host(), {"addresses": own, "local": {"text": text}})
@@ -52,6 +52,7 @@ def try_write(seconds: float) -> WriteTest:
     reaches = {peer for peer, rows in links.items() if any(row["connected"] for row in rows.values())}
     pings = {} if reaches else ping.ping_all(node, [*node.configured.values()])
     reaches |= {peer for row in node.configured.values() for peer, at in row.items() if pings.get(at)}
+    ids = (daemon.parse_output(corosync.quorum, results["quorum"]) or {}).get("members", ())
     has_arbiter = qdevice.is_connected(subprocesses.run(qdevice.STATUS_COMMAND, timeout=QUERY_S).out)
     limit = BUSY_BYTES * (time.monotonic() - began)
     busy = [card for card, count in _count_traffic().items() if count - before.get(card, count) > limit]
@@ -59,6 +60,7 @@ def try_write(seconds: float) -> WriteTest:
         "can_write": False,
         "reaches": sorted(reaches),
         "reaches_arbiter": has_arbiter,
+        "membership": [row["name"] for row in node.conf.nodes if row["nodeid"] in ids],
         "busy_cards": busy,
     }
 

@@ -28,7 +28,10 @@ STALL_S = 10.0
 WRITE_S = 6.0
 #: the seconds to wait for a node's stop or start. Over a lossy path, the call can be that late.
 ORDER_S = 30.0
-_TEST = {"can_write! reaches_arbiter": response_schemas.flag, "reaches busy_cards": response_schemas.TEXTS}
+_TEST = {
+    "can_write! reaches_arbiter": response_schemas.flag,
+    "reaches membership busy_cards": response_schemas.TEXTS,
+}
 
 
 class StepBack:
@@ -89,17 +92,20 @@ class StepBack:
         left = self.unproven_since + self.stall_s - run.backend.elapsed()
         if left > HANGING_S and not may_wait:
             return False
-        console = run.request.console
-        own = [name for name in self.joiners if console and name == console.node]
-        tests = try_writes(run, [*self.members, *own], left)
+        own = run.request.console.node if run.request.console else None
+        tests = try_writes(run, [*self.members, *(name for name in self.joiners if name == own)], left)
         if any(test["can_write"] for test in tests.values()):
             self.restart_clock(run)
             return False
         # A console may have to ask over the lossy path, where a login can take a minute. So it counts the
-        # members that others reach. If none has answered, it is enough that its own node reaches one.
-        reached = {peer for name in own for peer in tests.pop(name, {}).get("reaches") or ()}
-        silent = {*self.members} - tests.keys() if console else set()
-        if (reached & silent and not tests) or majority.has_quorum_alone(self.before, tests, silent):
+        # members that others reach. If none has answered, it goes by what its own node sees.
+        answers = {name: tests[name] for name in self.members if name in tests}
+        if own in tests and not answers:
+            is_safe = majority.can_leave(self.before, self.members, tests[own], _list_pinging(run, own))
+        else:
+            silent = {*self.members} - answers.keys() if own else set()
+            is_safe = majority.has_quorum_alone(self.before, answers, silent)
+        if is_safe:
             self.stop_joiners(run)
         return self.has_acted
 
@@ -166,6 +172,13 @@ def try_writes(run: Run, nodes: Collection[str], seconds: float) -> dict[str, ma
     answers = run.backend.call_nodes(nodes, "corosync.try_write", call, wait, grace=WAIT_S)
     tests = {name: response_schemas.checked(row.get("return"), _TEST)[0] for name, row in answers.items()}
     return {name: test for name, test in tests.items() if test}
+
+
+def _list_pinging(run: Run, own: str) -> set[str]:
+    """Return the nodes that answer a ping from the console's node, on any network."""
+    networks = [*run.request.layout.networks.values()]
+    pings = run.ask([own], "corosync.ping", {"networks": networks}, WAIT_S)[0].get(own, {})
+    return {name for addresses in networks for name, address in addresses.items() if pings.get(address)}
 
 
 def _encode(**request: object) -> dict[str, str]:

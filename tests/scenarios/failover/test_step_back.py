@@ -166,11 +166,39 @@ def test_a_console_that_cannot_log_in_to_a_member_relies_on_what_the_other_reach
         assert is_stopped(world) != is_off and world.sim.has_quorum("pve1")
 
 
-def test_a_console_that_gets_no_answer_in_time_stops_its_own_node():
+def silence_members(world, is_busy=False):
+    """No member answers the test write in time, and pve3's Corosync may answer no query either."""
+    world.nodes.returns |= {("corosync.try_write", name): "timed out" for name in MAJORITY}
+    world.nodes.synchronizing_nodes.update(["pve3"] * is_busy)
+
+
+@pytest.mark.parametrize("is_busy", [False, True])
+def test_a_console_that_gets_no_answer_in_time_stops_its_own_node(is_busy):
     with open_lossy_return() as world:
-        world.nodes.returns |= {("corosync.try_write", name): "timed out" for name in MAJORITY}
+        silence_members(world, is_busy)
         assert "stepped-back" in list_codes(rejoin(world))
         assert list_writers(world) == MAJORITY
+
+
+@pytest.mark.parametrize(
+    "fault, is_busy",
+    [
+        pytest.param(lambda world: world.power_off("pve2"), False, id="a member goes off"),
+        pytest.param(lambda world: world.power_off("pve2"), True, id="the same beside a busy daemon"),
+        pytest.param(lambda world: world.nodes.service_stop("pve2", "corosync"), False, id="a daemon stops"),
+        pytest.param(
+            lambda world: world.sim.dead.update({("public", "pve1", "pve2"), ("public", "pve2", "pve1")}),
+            False,
+            id="the members lose each other",
+        ),
+    ],
+)
+def test_a_console_that_gets_no_answer_keeps_a_vote_that_is_needed(fault, is_busy):
+    with open_lossy_return() as world:
+        silence_members(world, is_busy)
+        world.before_call = lambda function: function == "corosync.wait" and (fault(world), world.settle())
+        assert rejoin(world)["retcode"] == 1
+        assert world.sim.has_quorum("pve3")
 
 
 def test_a_forced_rejoin_is_tried_again_and_steps_back_again():

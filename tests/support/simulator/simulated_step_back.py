@@ -24,6 +24,11 @@ class StepBackFunctions:
         """The nodes whose cards move much traffic."""
         return set()
 
+    @functools.cached_property
+    def synchronizing_nodes(self):
+        """The nodes whose Corosync does not tell a test write its membership."""
+        return set()
+
     def report_step_back(self, name):
         if step_back.NOTE not in self.sim.daemons[name].disk:
             return {}
@@ -46,8 +51,10 @@ class StepBackFunctions:
         peers = [peer for peer, daemon in sim.daemons.items() if peer != name and not daemon.off]
         reaches = [peer for peer in peers if any(sim.alive(network, name, peer) for network in networks)]
         cards = [*sim.addresses(name)] if name in self.busy_nodes else []
+        membership = next((group for group in sim.partitions() if name in group), [name])
         return {
             "can_write": False,
+            "membership": [] if name in self.synchronizing_nodes else [*membership],
             "reaches": reaches,
             "reaches_arbiter": sim.is_served(name),
             "busy_cards": cards,

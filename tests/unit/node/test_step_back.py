@@ -4,6 +4,7 @@ import json
 from unittest import mock
 
 import pytest
+from pve_corosync import conf
 from pve_corosync.node import files, step_back, subprocesses
 
 from tests.support.simulator import simulation
@@ -65,7 +66,7 @@ def test_a_failed_write_reports_the_peers_of_a_running_daemon_that_does_not_answ
     files.replace(files.path(files.LOCAL_CONF), sim.daemons["pve1"].local.encode())
     links = sim.daemons["pve1"].links[0]
     programs["systemctl show"] = f"ActiveState={state}\n"
-    programs["corosync-cmapctl"] = None
+    programs["corosync-cmapctl"] = programs["corosync-quorumtool"] = None
     programs["ip "] = json.dumps([])
     programs["corosync-qdevice-tool"] = "State:\t\tConnected\n"
 
@@ -86,11 +87,24 @@ def test_a_failed_write_reports_the_peers_of_a_running_daemon_that_does_not_answ
         ),
     ):
         evidence = (
-            {"reaches": ["pve2"], "reaches_arbiter": True, "busy_cards": ["eno1"]}
+            {"reaches": ["pve2"], "reaches_arbiter": True, "membership": [], "busy_cards": ["eno1"]}
             if state == "active"
             else {}
         )
         assert step_back.try_write(1) == {"can_write": False} | evidence
+
+
+def test_a_failed_write_reports_the_membership_by_name(programs):
+    sim = simulation.Sim({0: "vrack"}, ("pve1", "pve2", "pve3"))
+    files.replace(files.path(files.LOCAL_CONF), sim.daemons["pve1"].local.encode())
+    ids = {name: row["nodeid"] for name, row in conf.parse(sim.daemons["pve1"].local).nodes().items()}
+    programs["systemctl show"] = "ActiveState=active\n"
+    programs["corosync-quorumtool"] = "Quorate: Yes\n"
+    with (
+        mock.patch.object(step_back.corosync, "quorum", return_value={"members": [ids["pve1"], ids["pve3"]]}),
+        mock.patch.object(step_back.cluster_file, "wait_writable", side_effect=files.Failed("late")),
+    ):
+        assert step_back.try_write(1)["membership"] == ["pve1", "pve3"]
 
 
 @pytest.mark.parametrize("listed", [(4, 7), (4, 7, 12)])
