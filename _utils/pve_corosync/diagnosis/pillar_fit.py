@@ -28,24 +28,16 @@ def check_pillar_fit(layouts: Mapping[str, Layout], cluster: Cluster) -> list[Fi
     return findings
 
 
-def list_idle_networks(layouts: Mapping[str, Layout], cluster: Cluster) -> list[str]:
-    """Return the spare networks that no layout names and nothing uses.
+def _check_idle_networks(layouts: Mapping[str, Layout], cluster: Cluster) -> Iterator[Finding]:
+    """Yield a warning for each spare network that is down, if no layout names it and nothing uses it.
 
     This includes a network that the operator has retired, for as long as the pillar lists its addresses.
     """
     named = {network for layout in layouts.values() for network in layout.used_networks}
-    usage = reach.view_networks(cluster).usage
-    return [
-        name for name in substitutes.list_spares(cluster) if name not in named and not usage[name].is_used
-    ]
-
-
-def _check_idle_networks(layouts: Mapping[str, Layout], cluster: Cluster) -> Iterator[Finding]:
-    """Yield a warning for each unused spare network that is down, since a failover would count on it."""
-    cut = reach.view_networks(cluster).cut
-    for network in list_idle_networks(layouts, cluster):
-        if network in cut:
-            between = join_pairs(cut[network], cluster.layout.nodes)
+    view = reach.view_networks(cluster)
+    for network in substitutes.list_spares(cluster):
+        if network in view.cut and network not in named and not view.usage[network].is_used:
+            between = join_pairs(view.cut[network], cluster.layout.nodes)
             yield found("network-unused", network=network, words={"between": between})
 
 

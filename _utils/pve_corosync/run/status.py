@@ -14,8 +14,7 @@ from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.cluster.layouts.position import locate
-from pve_corosync.cluster.networks import reach
-from pve_corosync.diagnosis.pillar_fit import list_idle_networks
+from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.diagnosis.status import build_status
 from pve_corosync.diagnosis.verdict import DIRE
 from pve_corosync.findings import Finding
@@ -79,9 +78,8 @@ def examine_cluster(
         # write, so this branch need not make one by calling ``time_writes``.
         examined = checks.add_exit_facts(request, backend, observed)
         examined = examine_writes(request, backend, examined)
-        idle = list_idle_networks(config.layouts, request.view(examined))
-        if idle and report["verdict"]["kind"] == "healthy":
-            examined = add_pings(request, backend, examined, idle)
+        if report["verdict"]["kind"] == "healthy":
+            examined = add_pings(request, backend, examined, substitutes.list_spares(request.view(examined)))
     if examined is not observed:
         report = build_status(name, pillar, examined, findings, skip=skip, **history)
     return report, examined

@@ -543,6 +543,7 @@ def test_a_pillar_that_is_wrong_is_told_by_an_event_once(world):
 def test_a_full_disk_is_told_and_leaves_nothing_behind(world, monkeypatch):
     """Nobody reads what this process prints: without its state it may not act, and nobody would know why."""
     look(world)
+    world.calls.clear()
     world.sim.dead.add("vrack")
     before = sorted(pathlib.Path(world.cache, "pve-corosync").rglob("*"))
 

@@ -103,6 +103,22 @@ def list_states(world):
     return [world.run(function)["watch"]["state"] for function in ("corosync.watch", "corosync.status")]
 
 
+@pytest.mark.parametrize("is_named", [True, False])
+def test_the_watch_is_blocked_while_its_only_spare_network_is_down(is_named):
+    with open_watched_cluster("guide/3") as line:
+        world = line.world
+        if not is_named:
+            del world.pillar["layouts"]["degraded"]
+        line.cut_network("public")
+        assert list_states(world) == ["armed", "blocked"], "status sees it before the next check"
+        assert not world.ask_status()["next"]["ok"]
+        assert world.run("corosync.watch_look")["result"] == "watch-blocked"
+        assert list_states(world) == ["blocked", "blocked"]
+        line.bring_up("public")
+        assert world.run("corosync.watch_look")["result"] == "watch-healthy"
+        assert list_states(world) == ["armed", "armed"]
+
+
 def test_a_watch_whose_checks_have_stopped_is_not_armed_although_events_arrive():
     with open_watched_cluster("guide/3") as line:
         assert line.world.next_check <= line.world.now + 3600 - 60, "it waits for the next event"
