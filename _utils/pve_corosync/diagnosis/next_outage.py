@@ -18,7 +18,7 @@ from pve_corosync.diagnosis.failover_choice import choose_failover, choose_move,
 from pve_corosync.diagnosis.failover_search import Failover
 from pve_corosync.diagnosis.outage import list_obstacles
 from pve_corosync.findings import Finding
-from pve_corosync.history.journal import find_last_test, find_ssh_failure
+from pve_corosync.history.journal import NAME_FAULTS, find_last_test, find_ssh_failure
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
@@ -39,7 +39,7 @@ class NextOutage:
     failover: Failover | None = None  #: the failover that status would name; None if none is needed
     obstacles: tuple[Finding, ...] = ()  #: errors that block the failover or make it skip nodes
     #: the last probe of the failover's layout, or the last successful change to it; see
-    #: ``journal.find_last_test``. A failed test of SSH on the layout's primary network takes precedence.
+    #: ``journal.find_last_test``. A failed test of SSH on the layout's primary network outranks a pass.
     test: dict[str, Any] | None = None
     up: bool = False  #: whether links are already up on the failover's networks
 
@@ -56,6 +56,12 @@ class NextOutage:
             return None
         return True
 
+    @property
+    def is_partial(self) -> bool:
+        """Whether the failover would end the outage, and only SSH, its forwarding or port 8006 would fail."""
+        codes = self.test["codes"] if self.test and not self.test["ok"] else ()
+        return not self.obstacles and any(code in NAME_FAULTS for code in codes)
+
 
 # The result is cached, because several rules of the verdict and its report need the same prediction.
 @functools.lru_cache(maxsize=1)
@@ -65,9 +71,10 @@ def predict_outage(diagnosis: Diagnosis) -> NextOutage | None:
     Return None if no link is connected.
     """
     outages = [_simulate_failure(diagnosis, network) for network in diagnosis.topology.alive()]
-    # The worst outage is one whose failover would fail. Next is one for which no layout helps, and then one
-    # that needs a failover at all.
-    return min(outages, key=lambda row: (row.ok is not False, row.ok is True, not row.failover), default=None)
+    # The worst outage is one whose failover would fail, wholly or else in part. Next is one for which no
+    # layout helps, and then one that needs a failover at all.
+    outages.sort(key=lambda row: (row.ok is not False, row.is_partial, row.ok is True, not row.failover))
+    return outages[0] if outages else None
 
 
 def list_failovers(diagnosis: Diagnosis) -> list[str]:
@@ -128,12 +135,13 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
     blockers = [reason.finding for reason in failover.skip_reasons.values() if reason.finding]
     up = set(diagnosis.list_networks(failover.layout)) <= set(diagnosis.list_up_networks())
     layout = diagnosis.layouts[failover.layout]
-    test = find_ssh_failure(diagnosis.past_runs, diagnosis.layouts, layout.primary)
-    test = test or find_last_test(diagnosis.past_runs, layout)
+    test = find_last_test(diagnosis.past_runs, layout)
     if up and test and "port-filtered" in test["codes"]:
         # The journal's last probe of the predicted layout found Corosync's port filtered. Ignore that result
         # as outdated, because links on all of that layout's networks are up now.
         test = None
+    if not test or test["ok"]:
+        test = find_ssh_failure(diagnosis.past_runs, diagnosis.layouts, layout.primary) or test
     return NextOutage(network, tuple(lost), failover, tuple(blockers), test, up)
 
 
@@ -243,8 +251,8 @@ def build_report(diagnosis: Diagnosis) -> dict[str, Any]:
 
     ``ok`` says whether the cluster would cope (:attr:`NextOutage.ok`), and ``text`` describes the prediction.
     The other keys are the failing ``network``, the nodes that would lose quorum (``lost``), the failover's
-    ``layout`` and ``skip``, whether its links are ``up`` already, and when that layout was last ``tested`` by
-    a probe or a successful change to it.
+    ``layout`` and ``skip``, whether its links are ``up`` already, whether it would be ``partial``, and when
+    that layout was last ``tested`` by a probe or a successful change to it.
     """
     outage = predict_outage(diagnosis)
     if not outage:
@@ -257,6 +265,7 @@ def build_report(diagnosis: Diagnosis) -> dict[str, Any]:
         "layout": failover.layout,
         "skip": [*failover.skip_reasons],
         "up": outage.up,
+        "partial": outage.is_partial,
         "tested": outage.test and outage.test["at"],
         "text": describe_outage(diagnosis, outage),
     }

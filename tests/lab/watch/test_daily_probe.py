@@ -149,7 +149,7 @@ def test_forbidden_forwarding_is_mailed_after_a_second_try_and_refuses_a_planned
         check_when_due(lab)
         (message,) = wait_for(lambda: list_probe_mails(lab), 120, every=1, what="the mail")
         print(message)
-        assert "AllowTcpForwarding" in message.get_content() and watch(lab)["state"] == "blocked"
+        assert "AllowTcpForwarding" in message.get_content() and watch(lab)["state"] == "armed"
         code, report = run(lab, "corosync.failover")
         assert (code, codes(report)) == (1, ["forwarding-refused"]), report
     finally:

@@ -173,7 +173,24 @@ def test_a_failed_probe_withholds_no_failover(fault):
         setattr(line.sim, fault, PUBLIC)
         assert check(line.world, after=DAY_S) + check(line.world, 2) > 0
         assert predict(line.world) == "network-fails/failed"
+        (mail,) = read_mails(line.world)
+        assert format_message("watch-blocked", why="VALUE").partition("VALUE")[0] not in mail
+        line._note_beacons()
+        for function in ("corosync.watch", "corosync.status"):
+            assert line.world.run(function)["watch"]["state"] == "armed"
         assert_failover(line)
+
+
+def test_a_failed_test_of_a_links_port_blocks_the_watch_even_after_a_failed_login():
+    with open_watched_cluster("guide/2") as line:
+        world = line.world
+        world.sim.no_ssh = PUBLIC
+        assert world.run("corosync.probe")["retcode"] == 1
+        assert world.run("corosync.watch_look")["result"] == "watch-healthy"
+        line.cut_network("public")
+        assert world.run("corosync.probe", "degraded")["retcode"] == 1
+        line.bring_up("public")
+        assert world.run("corosync.watch_look")["result"] == "watch-blocked"
 
 
 DISTURBANCES = {
