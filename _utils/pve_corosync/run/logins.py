@@ -16,7 +16,8 @@ from pve_corosync.plan import phases
 from pve_corosync.run.name_users import check_name_users
 from pve_corosync.run.run import Run
 from pve_corosync.run.ssh_ports import ask_ssh_ports
-from pve_corosync.tools.ssh import is_refusal
+from pve_corosync.tools.ssh import classify_login_error, is_refusal
+from pve_corosync.verification import web_port
 from pve_corosync.verification.ssh_refusal import describe_refusal, lacks_our_rule
 
 #: the seconds within which pve-firewall loads a changed cluster.fw on every node.
@@ -38,28 +39,35 @@ def check_logins(run: Run, observed: Cluster) -> list[Finding]:
     movers = _list_movers(cluster)
     targets = {name: addresses[name] for name in movers}
     staged = _log_in(run, targets)
-    if _may_lag(cluster, _list_logins(staged), addresses):
+    # The same highstate may have just written our rule, and each node loads it in its own time.
+    may_lag = _has_our_rule(cluster, addresses)
+    if may_lag and _has_only_closed_ports(_list_logins(staged)):
         run.backend.sleep(FIREWALL_ROUND_S)
-        staged = _log_in(run, targets)
+        staged, may_lag = _log_in(run, targets), False
     findings = _check_ssh(run, cluster, _list_logins(staged))
     # A console tests these only from its own node, so it must not stop a move that another one has begun.
     if not run.request.console or len(movers) == len(cluster.members):
-        findings += [item for item in check_name_users(run, cluster, staged) if item["severity"] == "error"]
+        users = check_name_users(run, cluster, staged)
+        if may_lag and any(item["code"] == web_port.CODE for item in errors(users)):
+            run.backend.sleep(FIREWALL_ROUND_S)
+            users = check_name_users(run, cluster, staged)
+        findings += errors(users)
     for item in findings:
         item["forceable"] = True
         item["remedy"] = format_message("ssh-force", remedy=item["remedy"], code=item["code"])
     return errors(findings, run.request.force)
 
 
-def _may_lag(cluster: Cluster, logins: dict[tuple[str, str], str], addresses: dict[str, str]) -> bool:
-    """Return whether a port is closed that our rule in cluster.fw opens, and no login was refused.
-
-    The same highstate may have just written that rule, and each node loads it in its own time.
-    """
-    failed = {pair: error for pair, error in logins.items() if error}
+def _has_our_rule(cluster: Cluster, addresses: dict[str, str]) -> bool:
+    """Return whether this project's rule in cluster.fw opens the ports to any of the names' new addresses."""
     admitted = {address for node in cluster.members.values() for address in node.pve_firewall_peers or ()}
-    has_rule = any(addresses[source] in admitted for source, _target in failed)
-    return has_rule and not any(map(is_refusal, failed.values()))
+    return not admitted.isdisjoint(addresses.values())
+
+
+def _has_only_closed_ports(logins: dict[tuple[str, str], str]) -> bool:
+    """Return whether logins have failed, and none has reached sshd, where it could count for a ban."""
+    causes = {classify_login_error(error) for error in logins.values() if error}
+    return bool(causes) and causes <= {"closed", "silent"}
 
 
 def _check_ssh(run: Run, cluster: Cluster, logins: dict[tuple[str, str], str]) -> list[Finding]:

@@ -5,7 +5,7 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import attempt
 from pve_corosync.run.layout_run import LayoutRun
-from pve_corosync.run.logins import check_logins
+from pve_corosync.run.logins import FIREWALL_ROUND_S, check_logins
 from pve_corosync.run.rollback import Rollback
 from pve_corosync.run.run import Run
 
@@ -66,6 +66,41 @@ def test_only_a_closed_port_is_excused_if_the_move_opens_the_firewall(fault, cha
     assert list_refusing(backend) == ["pve1", "pve2"]  # Proxmox VE's firewall is off
     backend.sim.report_firewall = lambda name: {"pve_firewall_peers": []}
     assert list_refusing(backend) == refusing
+
+
+def admit_public_addresses(backend):
+    """Let cluster.fw have this project's rule for the addresses that the names move to."""
+    peers = [*backend.request.layout.primary_addresses.values()]
+    backend.sim.report_firewall = lambda name: {"pve_firewall_peers": peers}
+
+
+def list_codes(backend):
+    return [item["code"] for item in check_logins(Run(backend.request, backend), backend.gather()[0])]
+
+
+@pytest.mark.parametrize("fault", ["no_ssh", "no_web"])
+def test_a_closed_port_refuses_only_after_the_firewall_had_time_to_load_our_rule(fault):
+    backend = build_backend(fault)
+    admit_public_addresses(backend)
+    pauses = []
+    backend.sleep = pauses.append
+    assert list_codes(backend)
+    assert pauses == [FIREWALL_ROUND_S]
+
+    backend.sleep = lambda _seconds: setattr(backend.sim, fault, frozenset())
+    assert list_codes(backend) == []
+
+
+@pytest.mark.parametrize("error", ["root@pve2: Permission denied (publickey).", "no answer within 5 s"])
+def test_a_login_that_may_have_reached_sshd_is_not_repeated_for_the_firewall(error):
+    backend = build_backend()
+    admit_public_addresses(backend)
+    backend.returns["corosync.stage", "pve1"] = {"ssh": {"pve2": error}}
+    backend.returns["corosync.stage", "pve2"] = {"ssh": {"pve1": ""}}
+    pauses = []
+    backend.sleep = pauses.append
+    list_codes(backend)
+    assert pauses == []
 
 
 @pytest.mark.parametrize("has_changed_nodes", [False, True])
