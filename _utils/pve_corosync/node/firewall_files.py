@@ -108,6 +108,15 @@ def remove_empty_folder(node: str) -> None:
     subprocesses.run(["rmdir", files.path(f"{etc_pve.BASE}/nodes/{node}")], WRITE_TIMEOUT)
 
 
+def may_be_pending() -> bool:
+    """Return whether cluster.fw is so new that pve-firewall may not have loaded it yet.
+
+    That is much cheaper than to ask ``pve-firewall status``, which compiles all rules.
+    """
+    age = etc_pve_client.read_age(CLUSTER_FW, cluster_file.READ_TIMEOUT)
+    return age is None or age < LOAD_TIMEOUT
+
+
 def wait_until_loaded() -> str:
     """Wait until pve-firewall has no pending changes, or until the timeout. Return its status text.
 

@@ -5,6 +5,7 @@ import pathlib
 import re
 import subprocess
 import sys
+import time
 
 import pytest
 from pve_corosync.cluster.node import Node
@@ -66,6 +67,16 @@ def test_a_new_link_is_added_to_cluster_fw_and_nothing_is_closed(node):
     assert node.salt["pve_firewall.admit"](NEW_LINK, [5500]) == {"changed": False}
     both = NETWORKS | {"vrack+": NEW_LINK["vrack"]}
     assert not node.salt["pve_firewall.apply"](both, MANAGEMENT, ports=[5500], test=True)["changed"]
+
+
+@pytest.mark.parametrize(("age", "is_asked"), [(0, True), (60, False)])
+def test_a_known_link_waits_for_pve_firewall_only_if_cluster_fw_is_new(node, age, is_asked):
+    turn_on(node)
+    apply(node)
+    node.tool("pve-firewall", 'touch "$WORLD/root/asked"')
+    os.utime(node.root / "etc/pve/firewall/cluster.fw", (time.time() - age,) * 2)
+    assert node.salt["pve_firewall.admit"](NETWORKS, [5405]) == {"changed": False}
+    assert (node.root / "asked").exists() is is_asked
 
 
 def test_a_known_link_does_not_wait_for_changes_that_are_pending_for_ever(node):
