@@ -235,11 +235,13 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
     if outage.ok and networks and diagnosis.networks.unstable.keys() >= {*networks}:
         fault = describe_instability(diagnosis.networks, networks[0])
         return format_message("network-fails/unstable", network=network, networks=networks, fault=fault)
-    if not test or (test["ok"] and (not test["is_complete"] or diagnosis.now - test["at"] > PROMISE_S)):
+    if not test or (test["ok"] and diagnosis.now - test["at"] > PROMISE_S):
         # Call the failover untested only if the diagnosis has the past runs, which it lacks on a console, and
         # at the end of most runs.
         key = "network-fails/untested" if diagnosis.past_runs else "network-fails"
         return format_message(key, network=network, networks=networks)
+    if test["ok"] and not test["is_complete"]:
+        return format_message("network-fails", network=network, networks=networks)
     fields = {"networks": networks, "ago": lasting(diagnosis.now - test["at"]), "why": test["summary"]}
     return format_message(
         "network-fails/tested" if test["ok"] else "network-fails/failed", network=network, **fields

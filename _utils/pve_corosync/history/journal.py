@@ -162,8 +162,8 @@ def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
 def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | None:
     """Return ``{"at", "ok", "summary", "codes", "is_complete"}`` of the last test of a layout, or None.
 
-    ``codes`` are the codes of the test's findings, and ``is_complete`` says whether the nodes have also
-    logged in to each other. A rehearsal by ``corosync.probe`` is a test, and so is a
+    ``codes`` are the codes of the test's findings, and ``is_complete`` says whether SSH, its forwarding
+    and port 8006 have worked between the nodes. A rehearsal by ``corosync.probe`` is a test, and so is a
     successful change to the layout. A passed test no longer counts if the layout has other addresses or ports
     now. A failed test counts until the layout is tested again. It is ignored from the start if a network of
     the pillar's layout was down during the test. A test that only missed an address gives None.
@@ -183,6 +183,7 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
                 return None
             details = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
             is_complete = any(row.get("ssh_error") == "" for row in run["phases"])
+            is_complete &= {*details["codes"]}.isdisjoint((*NAME_FAULTS, "web-untested"))
             return details | {"at": run["begun_at"], "ok": ok, "is_complete": is_complete}
     return None
 

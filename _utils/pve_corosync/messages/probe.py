@@ -42,6 +42,8 @@ forwarding-refused | sshd on {nodes:and} forbids forwarding on {network}. While 
     -> on {nodes:and}, allow it for root from {addresses:and} in sshd_config (AllowTcpForwarding, AllowStreamLocalForwarding, DisableForwarding, PermitOpen, Match); then: systemctl reload ssh
 web-unreachable | port 8006 of {nodes:and} is closed on {network} ({errors:;}). While the node names are there, the web interface of other nodes cannot reach {nodes:it|them}
     -> on {nodes:and}, edit /etc/default/pveproxy: remove LISTEN_IP, and add {addresses:and} to any ALLOW_FROM; then: systemctl restart pveproxy. If it has neither, allow TCP 8006 from these addresses in your firewall (ufw, nftables or the provider's)
+web-untested | port 8006 of {nodes:and} could not be tested on {network}
+    -> if Proxmox VE's firewall is on, open the port for the other nodes before the next probe: {state}
 primary-dead/probe | {network} is down between {between}, so SSH cannot be tested for layout {layout}
     -> see what to do now: {salt-run:corosync.status}; repeat the probe when {network} is repaired
 substitute-closed | a failover uses {network} only as a last resort

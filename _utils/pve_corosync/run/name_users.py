@@ -12,7 +12,7 @@ from pve_corosync.findings import Finding
 from pve_corosync.plan import phases
 from pve_corosync.run.run import Run
 from pve_corosync.verification.forwarding import describe_forbidden
-from pve_corosync.verification.web_port import Errors, check_handshakes
+from pve_corosync.verification.web_port import Errors, check_handshakes, check_untested
 
 #: seconds to wait for a node's test of port 8006.
 WEB_WAIT_S = 15.0
@@ -33,7 +33,9 @@ def check_name_users(run: Run, cluster: Cluster, staged: dict[str, dict]) -> lis
 
 def _check_web_port(run: Run, cluster: Cluster, staged: dict, current: dict[str, str]) -> list[Finding]:
     new = _shake_hands(run, [*staged], phases.wanted_primary(run.request.layout, run.request.excluded))
-    findings = check_handshakes(cluster, new, {node: row.get("ssh") or {} for node, row in staged.items()})
+    logins = {node: row.get("ssh") or {} for node, row in staged.items()}
+    if not (findings := check_handshakes(cluster, new, logins)):
+        return check_untested(cluster, new, logins)
     targets = {name: current[name] for item in findings for name in item["data"]["nodes"] if name in current}
     now = _shake_hands(run, [*staged], targets) if targets else {}
     is_lost = any(new[source].get(name) and now[source].get(name) == "" for source in now for name in targets)

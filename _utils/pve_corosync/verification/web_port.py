@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from itertools import permutations
 
+from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 from pve_corosync.tools.ssh import classify_login_error
@@ -42,6 +43,14 @@ def check_handshakes(cluster: Cluster, handshakes: Errors, logins: Errors) -> li
     return [
         found(CODE, severity="warning", nodes=sorted(errors), network=cluster.layout.primary, words=words)
     ]
+
+
+def check_untested(cluster: Cluster, handshakes: Errors, logins: Errors) -> list[Finding]:
+    """Return a note on the nodes that a peer has reached by SSH, but not on port 8006, without a fault."""
+    pairs = [(source, name) for source, row in logins.items() for name, error in row.items() if not error]
+    nodes = sorted({name for source, name in pairs if handshakes[source].get(name) != ""})
+    words = {"state": commands.salt(map(cluster.get_minion, nodes), "state.apply corosync.firewall")}
+    return [found("web-untested", nodes=nodes, network=cluster.layout.primary, words=words)] if nodes else []
 
 
 def _opens_with_move(cluster: Cluster, source: str, target: str) -> bool:

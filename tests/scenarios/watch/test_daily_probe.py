@@ -7,6 +7,7 @@ from pve_corosync.adapters import cluster_store
 from pve_corosync.adapters.master_backend import PORT_TEST_S
 from pve_corosync.messages import format_message
 
+from tests.support.simulator.simulated_firewall import FIREWALL_ON
 from tests.support.simulator.timeline import open_watched_cluster
 
 pytestmark = pytest.mark.slow
@@ -69,6 +70,21 @@ def test_status_promises_a_failover_only_for_a_week_after_a_probe(line):
     assert predict(world) == "network-fails/tested"
     world.nodes.sleep(2 * DAY_S)
     assert predict(world) == "network-fails/untested"
+
+
+def test_status_promises_no_failover_before_a_peer_has_reached_port_8006():
+    with open_watched_cluster("guide/2") as line:
+        world = line.world
+        world.nodes.cluster_fw = f"{FIREWALL_ON}[RULES]\nIN ACCEPT -p tcp -dport 22\n"
+        report = world.run("corosync.probe")
+        assert report["retcode"] == 0 and predict(world) == "network-fails"
+        (item,) = [item for item in report["findings"] if item["code"] == "web-untested"]
+
+        world.type(item["remedy"].rpartition(": ")[2])
+
+        assert predict(world) == "network-fails", "the new rule is not tested yet"
+        assert world.run("corosync.probe")["retcode"] == 0
+        assert predict(world) == "network-fails/tested"
 
 
 def test_a_refused_login_is_mailed_once_and_not_repeated_until_a_typed_probe_has_passed(line):

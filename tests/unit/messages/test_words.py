@@ -121,6 +121,8 @@ def test_findings_of_a_port_test_match_the_golden_file(written):
     filtered = cluster(dead=())
     filtered.cluster_fw = FIREWALL_ON
     found["Proxmox VE's firewall"] = rehearsal.probe(filtered.request, filtered)["findings"][:1]
+    filtered.cluster_fw = f"{FIREWALL_ON}[RULES]\nIN ACCEPT -p tcp -dport 22\n"
+    found["a firewall that admits only ssh"] = rehearsal.probe(filtered.request, filtered)["findings"][:1]
     closed.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 22, "current": 2222}
     found["ssh on another port"] = rehearsal.probe(closed.request, closed)["findings"]
     outage = cluster("nominal", dead=("vrack",))
