@@ -24,7 +24,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import etc_pve_client, runs, subprocesses
 from pve_corosync.tools import corosync, ssh
 
-CONNECT_TIMEOUT = 5
+#: longer than the 5 s for which ``hosts.deny`` stalls a connection, so that its refusal is no timeout.
+CONNECT_TIMEOUT = 6
 #: for one peer and one address: the connection, then 20 commands that a healthy node answers in half a
 #: second.
 ASK_TIMEOUT = 12.0

@@ -102,7 +102,7 @@ def test_ssh_goes_to_pves_own_address_with_its_own_host_key(pair):
     for word in (
         "-T",
         "BatchMode=yes",
-        "ConnectTimeout=5",
+        "ConnectTimeout=6",
         "HostKeyAlias=pve2",
         "GlobalKnownHostsFile=none",
         "/etc/pve/nodes/pve2/ssh_known_hosts",

@@ -76,6 +76,23 @@ def test_another_failure_is_repeated_at_once(build_poller, failure):
     assert len(poller.logins[FIRST]) == 6
 
 
+def test_a_login_that_hosts_deny_rejects_is_a_refusal(build_poller, monkeypatch):
+    """As with OpenSSH 9.2: libwrap keeps such a connection silent for 5 s, and then closes it."""
+
+    def run_ssh(line, timeout, data):
+        logins.append(line)
+        patience = next(int(word.partition("=")[2]) for word in line if word.startswith("ConnectTimeout="))
+        if min(patience, timeout) < 5.07:
+            return Result(255, "", "Connection timed out during banner exchange", patience)
+        return Result(255, "", "kex_exchange_identification: read: Connection reset by peer", 5.07)
+
+    logins = []
+    monkeypatch.setattr(peers.subprocesses, "run", run_ssh)
+    monkeypatch.delattr(Poller, "_ask")
+    assert not build_poller({FIRST: None}).poll(60)
+    assert len(logins) == peers.MAX_REFUSALS
+
+
 def test_a_host_key_that_this_node_could_not_read_does_not_count(build_poller):
     poller = build_poller({FIRST: WRONG_HOST_KEY})
     poller._known_hosts = None
