@@ -6,6 +6,7 @@ protection/master | one link, whose network the master needs too; if it fails, w
 protection/watch | one link and the watch; a network failure stops writes for about {seconds} s
 protection/second-link | redundant links; survives a network failure (writes pause for about {seconds} s), but packet loss stalls writes until a failover
 protection/lossy-links | redundant links; survives a network failure (writes pause for about {seconds} s) or packet loss
+protection/cut-off | if {networks:and} {networks:fails|fail}, the master and the watch are cut off, so check status on a node's console
 protection/spare | to avoid that, add a second link: `{link}: {{network: {network}}}` in corosync:layouts:{layout}:links
 protection/missing | HA also needs {parts:and}
 protection-part/link | a second link that works

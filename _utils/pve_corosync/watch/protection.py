@@ -69,12 +69,12 @@ class _Assessment:
         working = [name for name in working if name not in view.unstable]
         self.is_redundant = len(working) > 1 and not report["verdict"]["next"]["lost"]
         self.is_watched = report["watch"]["state"] == "armed"
-        self.cuts_master = not self.is_redundant and any(view.usage[name].master for name in working)
+        self.master_networks = [name for name in working if view.usage[name].master]
 
     @property
     def level(self) -> str:
         if not self.is_redundant:
-            return WATCH if self.is_watched and not self.cuts_master else MANUAL
+            return WATCH if self.is_watched and not self.master_networks else MANUAL
         withstands_loss = all(traffic.withstands_loss(node, n) for node, links in self.senders for n in links)
         return LOSSY_LINKS if withstands_loss else SECOND_LINK
 
@@ -105,8 +105,10 @@ class _Assessment:
     def describe(self) -> Protection:
         seconds = self.estimate_cut()
         missing = self.list_missing()
-        key = "master" if self.is_watched and self.cuts_master else self.level
+        key = "master" if self.is_watched and self.level == MANUAL else self.level
         parts = [format_message(f"protection/{key}", seconds=seconds)]
+        if self.is_watched and self.is_redundant and self.master_networks:
+            parts.append(format_message("protection/cut-off", networks=self.master_networks))
         if missing:
             names = [format_message(f"protection-part/{name}") for name in missing]
             parts.append(format_message("protection/missing", parts=names))

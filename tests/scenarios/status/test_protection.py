@@ -121,6 +121,21 @@ def test_a_watch_does_not_count_if_the_master_needs_the_only_link(site):
     assert summarize(site.status())[:2] == ("manual", None)
 
 
+@two_links
+@pytest.mark.parametrize(("route", "is_cut_off"), [("ring0", True), ("ring1", True), ("bulk", False)])
+def test_status_says_if_a_links_network_would_cut_an_armed_watch_off(site, route, is_cut_off):
+    apply(site, **{KEY: True})
+    arm_watch(site)
+    report_facts = site.backend.report_facts
+    site.backend.report_facts = lambda name: (
+        report_facts(name) | {"master_source": site.sim.address(route, name)}
+    )
+    status = site.status()
+    assert (route in status["protection"]["text"]) == is_cut_off
+    assert (status["protection"]["level"], status["protection"]["missing"]) == ("lossy-links", [])
+    assert "timers-unattended" not in [item["code"] for item in status["findings"]]
+
+
 def test_neither_a_run_nor_its_own_failover_blocks_the_watch(site):
     arm_watch(site)
     site.backend.busy["pve1"], site.backend.locked_at["pve1"] = "a-failover", site.backend.clock
