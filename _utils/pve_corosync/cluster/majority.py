@@ -21,7 +21,7 @@ class WriteTest(TypedDict, total=False):
     """The result of ``corosync.try_write``. It has only ``can_write`` if that is True, or Corosync is off."""
 
     can_write: bool
-    reaches: list[str]  #: the peers with a connected link; if there are none, those that answer a ping
+    reaches: list[str]  #: the peers with a connected link; if Corosync is busy, those that answer a ping
     reaches_arbiter: bool
     membership: list[str]  #: empty while Corosync synchronizes a new one, because it answers no query then
     busy_cards: list[str]  #: the interfaces that have moved much traffic meanwhile
@@ -76,16 +76,18 @@ def has_quorum_alone(cluster: Cluster, tests: dict[str, WriteTest], silent: Coll
 def can_leave(cluster: Cluster, members: Collection[str], own: WriteTest, pinging: Collection[str]) -> bool:
     """Return whether a joiner's own failed test write shows that the earlier members have quorum without it.
 
-    If the joiner's membership has quorum, only the members in it count. Other joiners never do, because they
-    may leave at the same moment. A member must also answer now, because a membership outlasts a dead node.
+    A node whose Corosync meets no member stalls none, and stays. If its membership has quorum, only the
+    members in it count. Other joiners never do, because they may leave at the same moment. A member must also
+    answer now, because a membership outlasts a dead node.
 
     :param pinging: The nodes that answer a ping. At 30 % loss, a link is down for half of the time.
     """
     has_device = bool(own.get("reaches_arbiter"))
-    others = {*pinging, *(own.get("reaches") or ())}.intersection(members)
-    if has_votes(cluster, own.get("membership") or (), has_device):
-        others.intersection_update(own["membership"])
-    return own.get("reaches") is not None and has_votes(cluster, others, has_device)
+    reaches, membership = {*(own.get("reaches") or ())}, {*(own.get("membership") or ())}
+    others = reaches.union(pinging).intersection(members)
+    if has_votes(cluster, membership, has_device):
+        others &= membership
+    return bool(others & (reaches | membership)) and has_votes(cluster, others, has_device)
 
 
 def is_held_back(cluster: Cluster, name: str) -> bool:

@@ -34,7 +34,7 @@ def try_write(seconds: float) -> WriteTest:
     began = time.monotonic()
     before = _count_traffic()
     while True:
-        left = max(0.0, began + seconds - time.monotonic())
+        left = max(LAST_WRITE_S, began + seconds - time.monotonic())
         is_last = left < LOOK_S + LAST_WRITE_S
         with contextlib.suppress(files.Failed):
             cluster_file.wait_writable(left if is_last else LOOK_S, is_large=True)
@@ -49,8 +49,8 @@ def try_write(seconds: float) -> WriteTest:
     own = daemon.parse_output(corosync.ip_addresses, results["addresses"])
     node = Node(files.host(), {"addresses": own, "local": {"text": text}})
     links = daemon.parse_links(results, daemon.parse_runtime(results))
+    pings = {} if links else ping.ping_all(node, [*node.configured.values()])
     reaches = {peer for peer, rows in links.items() if any(row["connected"] for row in rows.values())}
-    pings = {} if reaches else ping.ping_all(node, [*node.configured.values()])
     reaches |= {peer for row in node.configured.values() for peer, at in row.items() if pings.get(at)}
     ids = (daemon.parse_output(corosync.quorum, results["quorum"]) or {}).get("members", ())
     has_arbiter = qdevice.is_connected(subprocesses.run(qdevice.STATUS_COMMAND, timeout=QUERY_S).out)

@@ -100,12 +100,12 @@ class StepBack:
         # A console may have to ask over the lossy path, where a login can take a minute. So it counts the
         # members that others reach. If none has answered, it goes by what its own node sees.
         answers = {name: tests[name] for name in self.members if name in tests}
-        if own in tests and not answers:
-            is_safe = majority.can_leave(self.before, self.members, tests[own], _list_pinging(run, own))
-        else:
+        if answers or own not in tests:
             silent = {*self.members} - answers.keys() if own else set()
-            is_safe = majority.has_quorum_alone(self.before, answers, silent)
-        if is_safe:
+            if majority.has_quorum_alone(self.before, answers, silent):
+                self.stop_joiners(run)
+        elif majority.can_leave(self.before, self.members, tests[own], _list_pinging(run, own)):
+            self.joiners = [own]
             self.stop_joiners(run)
         return self.has_acted
 

@@ -201,6 +201,27 @@ def test_a_console_that_gets_no_answer_keeps_a_vote_that_is_needed(fault, is_bus
         assert world.sim.has_quorum("pve3")
 
 
+def test_a_console_that_gets_no_answer_keeps_a_node_that_has_not_met_the_others_yet():
+    with open_cut_cable() as world:
+        world.has_master = False
+        silence_members(world)
+        assert world.type(CONSOLE, ["pve3"])[0]["result"] == "waiting"
+        assert world.type(CONSOLE, ["pve1"])[0]["retcode"] == 0 and list_writers(world) == ALL
+
+
+def test_a_console_that_gets_no_answer_stops_no_other_node():
+    with open_world("guide/5/generated") as world:
+        world.sim.dead = {("private", node, peer) for node in ("pve4", "pve5") for peer in ALL}
+        world.settle()
+        world.has_master = False
+        world.type(CONSOLE, ["pve1"])
+        world.nodes.returns |= {("corosync.try_write", name): "timed out" for name in ALL}
+        world.on_change = lambda: lose_public("pve4")(world)
+        world.type(CONSOLE, ["pve4"])
+        assert is_stopped(world, "pve4") and not is_stopped(world, "pve5")
+        assert list_writers(world)[:3] == ALL
+
+
 def test_a_forced_rejoin_is_tried_again_and_steps_back_again():
     with open_lossy_return() as world:
         assert "stepped-back" in list_codes(rejoin(world))

@@ -26,7 +26,7 @@ class StepBackFunctions:
 
     @functools.cached_property
     def synchronizing_nodes(self):
-        """The nodes whose Corosync does not tell a test write its membership."""
+        """The nodes whose Corosync tells a test write neither its membership nor its links."""
         return set()
 
     def report_step_back(self, name):
@@ -49,13 +49,14 @@ class StepBackFunctions:
             return {"can_write": can_write}
         networks = [sim.nets[row[name]] for row in sim.daemons[name].links.values()]
         peers = [peer for peer, daemon in sim.daemons.items() if peer != name and not daemon.off]
-        reaches = [peer for peer in peers if any(sim.alive(network, name, peer) for network in networks)]
+        is_busy = name in self.synchronizing_nodes
+        pinging = [peer for peer in peers if any(sim.alive(network, name, peer) for network in networks)]
         cards = [*sim.addresses(name)] if name in self.busy_nodes else []
         membership = next((group for group in sim.partitions() if name in group), [name])
         return {
             "can_write": False,
-            "membership": [] if name in self.synchronizing_nodes else [*membership],
-            "reaches": reaches,
+            "membership": [] if is_busy else [*membership],
+            "reaches": pinging if is_busy else [peer for peer in peers if sim.up(name, peer)],
             "reaches_arbiter": sim.is_served(name),
             "busy_cards": cards,
         }
