@@ -16,6 +16,7 @@ from pve_corosync.cluster import ha, response_schemas
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.layouts.active_layout import list_regained_networks
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
+from pve_corosync.cluster.majority import is_held_back
 from pve_corosync.cluster.networks import load, quality, stability
 from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.cluster.networks.reach import NetworkView
@@ -243,9 +244,9 @@ def choose_nodes_to_skip(
 ) -> list[str]:
     """Return the further nodes to skip so that the others can fail over to a layout.
 
-    ``search_failover`` chooses them. The others keep more than half of all votes, which rules out split
-    brain. The list is empty while any node can write, while a Corosync is briefly busy, or if the failover
-    would have to restart Corosync.
+    These are the nodes that have stepped back, and those that ``search_failover`` chooses. The others keep
+    more than half of all votes, which rules out split brain. The list is empty while any node can write,
+    while a Corosync is briefly busy, or if the failover would have to restart Corosync.
 
     :param skip: The nodes that are skipped anyway.
     :param looks: The nodes' reports of their Corosync daemons, from :func:`parse_responses`.
@@ -261,7 +262,8 @@ def choose_nodes_to_skip(
     writing = {*cluster.with_quorum} - {*ha.list_stalled_nodes(cluster)}
     if writing:
         return []
-    failover = search_failover({layout.name: layout}, cluster, layout.name, skip=skip)
-    if failover.strategy != "live":
+    left = [name for name in cluster.answered if name not in skip and is_held_back(cluster, name)]
+    failover = search_failover({layout.name: layout}, cluster, layout.name, skip=[*skip, *left])
+    if not failover.layout or failover.strategy != "live":
         return []
-    return [*failover.skip_reasons]
+    return [*left, *failover.skip_reasons]
