@@ -416,13 +416,15 @@ def abandon_links(request: Text) -> dict:
 def try_write(request: Text) -> WriteTest:
     """Wait until ``/etc/pve`` takes a write, and return a ``cluster.majority.WriteTest``.
 
-    :param request: The JSON object ``{"seconds"}`` with the longest wait, encoded as for ``abandon_links``.
+    :param request: The JSON object ``{"seconds", "stops"}``, encoded as for ``abandon_links``. It has the
+        longest wait, and any nodes that the watch will stop if no write passes.
     """
     try:
-        seconds = float(json.loads(bytes.fromhex(request))["seconds"])
+        test = json.loads(bytes.fromhex(request))
+        seconds, stops = float(test["seconds"]), test.get("stops")
     except (ValueError, KeyError, TypeError) as exc:
         raise SaltInvocationError(f"request: no seconds: {exc!r}") from None
-    return stepping_back.try_write(seconds)
+    return (stepping_back.claim_stop(stops, seconds) if stops else {}) | stepping_back.try_write(seconds)
 
 
 @internal
@@ -431,7 +433,8 @@ def step_back(request: Text) -> dict:
     """Stop Corosync on this node because it stalls the other nodes, or undo that; return the request.
 
     :param request: The JSON object ``{"action"}``, encoded as for ``abandon_links``. The action is ``stop``,
-        ``start``, or ``restore`` with the ``digest`` of an earlier local corosync.conf to put back.
+        ``start``, or ``restore`` with the ``digest`` of an earlier local corosync.conf to put back. With the
+        ``txn`` of a run, the node leaves that run, whose lock would hinder a rejoin if the run died.
     """
     actions = {"stop": stepping_back.stop_corosync, "start": stepping_back.start_corosync}
     actions["restore"] = lambda: stepping_back.restore_file(order.get("digest"))
@@ -441,4 +444,6 @@ def step_back(request: Text) -> dict:
     except (ValueError, KeyError, TypeError) as exc:
         raise SaltInvocationError(f"request: no action: {exc!r}") from None
     act()
+    if order.get("txn"):
+        finish(order["txn"])
     return order

@@ -18,12 +18,13 @@ from pve_corosync.conf.startup_settings import list_enabled_options
 
 
 class WriteTest(TypedDict, total=False):
-    """The result of ``corosync.try_write``. It has only ``can_write`` if that is True, or Corosync is off."""
+    """The result of ``corosync.try_write``. It says nothing of Corosync if that is off, or a write passes."""
 
     can_write: bool
     reaches: list[str]  #: the peers with a connected link; if Corosync is busy, those that answer a ping
     reaches_arbiter: bool
     membership: list[str]  #: empty while Corosync synchronizes a new one, because it answers no query then
+    is_contested: bool  #: another master was first to test for a stop, and means other nodes
     busy_cards: list[str]  #: the interfaces that have moved much traffic meanwhile
 
 

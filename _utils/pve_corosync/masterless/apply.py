@@ -102,15 +102,14 @@ def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     back = run.step_back
     before = run.local_node
     peers = [name for name in run.request.peers if run.degraded and run.observed.node(name).runs]
+    starts = not before.runs or (run.rejoin_only and run.needs_only_newer_file())
     back.remember(run.request.view(run.observed), [run.node_name, *peers])
+    back.is_rejoin = starts and run.rejoin_only
     if back.joiners and run.node_name in back.members:
         members = run.observed.toward(run.request.layout, [*run.request.skip, *back.joiners])
         back.target = find_rollback_target(run.request.config, members)
     with contextlib.suppress(SteppedBack):
-        if before.runs and not (run.rejoin_only and run.needs_only_newer_file()):
-            result = change_layout(run, findings)
-        else:
-            result = start_corosync(run, findings)
+        result = start_corosync(run, findings) if starts else change_layout(run, findings)
         if not back.check(run):
             return result
     if run.node_name in back.stopped:

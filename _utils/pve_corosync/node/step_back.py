@@ -9,13 +9,16 @@ import time
 
 from pve_corosync.cluster.majority import WriteTest
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import cluster_file, daemon, files, ping, subprocesses, systemd_timer
+from pve_corosync.node import cluster_file, daemon, files, ping, runs, subprocesses, systemd_timer
 from pve_corosync.tools import corosync, qdevice, system
 
 log = logging.getLogger(__name__)
 
 #: exists from the stop until this node has quorum again; it stays over a boot.
 NOTE = f"{files.STATE_DIR}/stepped-back"
+#: the stop for which a watch has last tested the writes. It lasts for ``CLAIM_S`` beyond that test.
+CLAIM = f"{files.RUN_DIR}/stop-claim.json"
+CLAIM_S = 10.0
 UNIT = "corosync.service"
 #: the seconds for a clean stop, which took up to 2.2 s at 30 % loss. A daemon that needs longer is killed.
 STOP_S = 3.0
@@ -63,6 +66,20 @@ def try_write(seconds: float) -> WriteTest:
         "membership": [row["name"] for row in node.conf.nodes if row["nodeid"] in ids],
         "busy_cards": busy,
     }
+
+
+def claim_stop(nodes: list[str], seconds: float) -> WriteTest:
+    """Note the nodes that a watch will stop after its test write, unless another master means other nodes.
+
+    Loss is random, so two masters can blame different ends of a path. Both stops together would cost quorum.
+    """
+    path, now = files.path(CLAIM), time.monotonic()
+    with contextlib.suppress(OSError), runs.locked("stop-claim", SYSTEMD_S):
+        claim = files.read_json(path)
+        if claim and claim["until"] > now and claim["nodes"] != nodes:
+            return {"is_contested": True}
+        files.write_json(path, {"nodes": nodes, "until": now + seconds + CLAIM_S})
+    return {}
 
 
 def _drop_departed_nodes() -> None:

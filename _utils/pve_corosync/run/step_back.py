@@ -28,8 +28,10 @@ STALL_S = 10.0
 WRITE_S = 6.0
 #: the seconds to wait for a node's stop or start. Over a lossy path, the call can be that late.
 ORDER_S = 30.0
+#: how often a rejoin waits for the writes after its stop. Another console's node may stall them for a while.
+REJOIN_ROUNDS = 3
 _TEST = {
-    "can_write! reaches_arbiter": response_schemas.flag,
+    "can_write! reaches_arbiter is_contested": response_schemas.flag,
     "reaches membership busy_cards": response_schemas.TEXTS,
 }
 
@@ -43,7 +45,7 @@ class StepBack:
     def __init__(self, can_switch: Callable[[], bool] = lambda: False):
         self.can_switch = can_switch
         #: the cluster before the command's first change, the nodes that could write then, and the others.
-        self.before: Cluster | None = None
+        self.before = Cluster()
         self.members: list[str] = []
         self.joiners: list[str] = []
         #: the configuration to which the members roll back after the stop, if any.
@@ -51,6 +53,7 @@ class StepBack:
         #: since when no write is known, on the run's clock; None until a step or a start has begun.
         self.unproven_since: float | None = None
         self.has_acted = False
+        self.is_rejoin = False  #: the command only starts its console's node
         #: the nodes whose Corosync has been stopped, and is meant to stay so.
         self.stopped: list[str] = []
         #: "done"; "in-vain" if the stop has not helped; "unconfirmed" if its undoing has failed too.
@@ -58,14 +61,14 @@ class StepBack:
 
     def remember(self, cluster: Cluster, nodes: Collection[str]) -> None:
         """Note the majority, and which of these nodes may join it. Only the command's first call counts."""
-        if self.before is None:
+        if not self.before.answered:
             self.before, self.members = cluster, majority.find_majority(cluster)
             outsiders = [name for name in nodes if name in cluster.answered and name not in self.members]
             self.joiners = outsiders if self.members else []
 
     @property
     def stall_s(self) -> float:
-        return compute_stall_s(self.before) if self.before else STALL_S
+        return compute_stall_s(self.before)
 
     def restart_clock(self, run: Run, step: Step | None = None) -> None:
         """Count the time without a write from now: a step or a start begins, or a write has passed.
@@ -87,7 +90,7 @@ class StepBack:
 
         :param may_wait: Whether to wait for the end of the time limit even if that is far off.
         """
-        if self.has_acted or not (self.before and self.joiners) or self.unproven_since is None:
+        if self.has_acted or not self.joiners or self.unproven_since is None:
             return self.has_acted
         left = self.unproven_since + self.stall_s - run.backend.elapsed()
         if left > HANGING_S and not may_wait:
@@ -97,12 +100,10 @@ class StepBack:
         if any(test["can_write"] for test in tests.values()):
             self.restart_clock(run)
             return False
-        # A console may have to ask over the lossy path, where a login can take a minute. So it counts the
-        # members that others reach. If none has answered, it goes by what its own node sees.
+        # Over the lossy path, a login can take a minute. A console then goes by what its own node sees.
         answers = {name: tests[name] for name in self.members if name in tests}
         if answers or own not in tests:
-            silent = {*self.members} - answers.keys() if own else set()
-            if majority.has_quorum_alone(self.before, answers, silent):
+            if self._have_quorum_alone(run, answers):
                 self.stop_joiners(run)
         elif majority.can_leave(self.before, self.members, tests[own], _list_pinging(run, own)):
             self.joiners = [own]
@@ -113,19 +114,28 @@ class StepBack:
         """Stop Corosync on the joiners, and start it again if the writes do not return."""
         self.has_acted = True
         self.stopped = self.joiners  # a node may have stopped although its answer is lost
-        self.order(run, "stop", self.stopped)
+        self.order(run, "stop", self.stopped, txn=run.txn)
         if self.target:
             request = run.request.with_skipped(self.stopped)
             if self.has_own_fault(complete_facts(request, run.backend, run.backend.gather()[0])):
                 return  # only the rollback brings the writes back
-        tests = try_writes(run, self.members, 1.5 * self.stall_s)
-        if tests and not any(test["can_write"] for test in tests.values()):
-            self._start_joiners(run)
+        for _round in range(REJOIN_ROUNDS if self.is_rejoin else 1):
+            tests = try_writes(run, self.members, 1.5 * self.stall_s)
+            if not tests or any(test["can_write"] for test in tests.values()):
+                return
+            if not self._have_quorum_alone(run, tests):
+                break
+        self._start_joiners(run)
+
+    def _have_quorum_alone(self, run: Run, tests: dict[str, majority.WriteTest]) -> bool:
+        """A console may have to ask over the lossy path, so it also counts the members that others reach."""
+        silent = {*self.members} - tests.keys() if run.request.console else ()
+        return majority.has_quorum_alone(self.before, tests, silent)
 
     def restore_quorum(self, run: Run) -> None:
         """Start the stopped nodes if the others have lost quorum in the rollback, and have no newer file."""
         tests = try_writes(run, self.members, 0)
-        if not (self.before and tests) or any(test["can_write"] for test in tests.values()):
+        if not tests or any(test["can_write"] for test in tests.values()):
             return
         if majority.has_quorum_alone(self.before, tests):
             return
@@ -165,10 +175,15 @@ def compute_stall_s(cluster: Cluster) -> float:
     return max(STALL_S, 2 * cluster.token() / 1000)
 
 
-def try_writes(run: Run, nodes: Collection[str], seconds: float) -> dict[str, majority.WriteTest]:
-    """Give nodes some seconds, but at least :data:`WRITE_S`, for a write; return the answers."""
+def try_writes(
+    run: Run, nodes: Collection[str], seconds: float, stops: Collection[str] = ()
+) -> dict[str, majority.WriteTest]:
+    """Give nodes some seconds, but at least :data:`WRITE_S`, for a write; return the answers.
+
+    :param stops: The nodes that the watch will stop if no write passes.
+    """
     seconds = max(WRITE_S, seconds)
-    call, wait = _encode(seconds=seconds), seconds + run.settings["gather_timeout"] + WAIT_S
+    call, wait = _encode(seconds=seconds, stops=[*stops]), seconds + run.settings["gather_timeout"] + WAIT_S
     answers = run.backend.call_nodes(nodes, "corosync.try_write", call, wait, grace=WAIT_S)
     tests = {name: response_schemas.checked(row.get("return"), _TEST)[0] for name, row in answers.items()}
     return {name: test for name, test in tests.items() if test}

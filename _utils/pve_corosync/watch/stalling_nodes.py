@@ -59,8 +59,10 @@ def confirm_stall(run: Run, seen: Answers, nodes: list[str], policy: WatchPolicy
     cluster = view.cluster
     lasted_s = suspicion.measure_disturbance(seen.facts) + time.time() - seen.asked
     left_s = max(step_back.compute_stall_s(cluster), policy.hold) - lasted_s
-    tests = step_back.try_writes(run, [*cluster.members], left_s)
+    tests = step_back.try_writes(run, [*cluster.members], left_s, stops=nodes)
     if not tests.keys() >= {*nodes} or any(test["can_write"] for test in tests.values()):
+        return None
+    if tests[min(tests)].get("is_contested"):  # the first node decides between two masters
         return None
     ends = set.intersection(*({*pair} for pairs in view.disturbing.values() for pair in pairs))
     for name in ends.union(nodes) & tests.keys():

@@ -1,6 +1,7 @@
 """``corosync.stage`` and ``corosync.finish``: the check of a run's files, and its lock on a node."""
 
 import fcntl
+import json
 import threading
 import time
 
@@ -41,6 +42,21 @@ def test_finish_returns_the_facts_from_after_the_run_on_request(staged):
 def test_finish_releases_the_lock_although_the_facts_fail(staged):
     assert staged.salt["corosync.finish"]("run1", facts={"timeout": "never"}) == {"held": True, "facts": None}
     assert staged.salt.run(runs.holder) is None
+
+
+@pytest.mark.parametrize("txn", ["run1", "run2"])
+def test_a_node_that_steps_back_drops_the_lock_of_that_run(staged, txn):
+    staged.tool("systemctl", "exit 0")
+    staged.salt["corosync.step_back"](json.dumps({"action": "stop", "txn": txn}).encode().hex())
+    assert (staged.salt.run(runs.holder) is None) == (txn == "run1")
+
+
+def test_a_test_write_tells_a_second_master_that_another_stop_is_announced(node):
+    def try_write(*stops):
+        return node.salt["corosync.try_write"](json.dumps({"seconds": 6, "stops": stops}).encode().hex())
+
+    answers = [try_write("pve3"), try_write("pve2"), try_write("pve3"), try_write()]
+    assert ["is_contested" in answer for answer in answers] == [False, True, False, False]
 
 
 def test_a_rehearsal_only_checks_the_files_and_connects(node):

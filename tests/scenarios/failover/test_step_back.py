@@ -6,7 +6,7 @@ import pytest
 from pve_corosync.cluster.ha import SAFE_LOSS
 
 from tests.support.incidents.sequence import Sequence
-from tests.support.incidents.world import build_world
+from tests.support.incidents.world import Killed, build_world
 from tests.support.simulator.failback_site import FAILOVER, list_codes, run
 from tests.support.simulator.protected_cluster import generate_pillar
 from tests.support.simulator.second_fault import Fault, Stalls, list_writers
@@ -391,3 +391,128 @@ def test_slow_writes_fail_no_rejoin():
         world.sim.repair("public")
         world.sim.write_seconds = lambda name: 5
         assert rejoin(world)["retcode"] == 0 and not is_stopped(world)
+
+
+def kill_after_the_stop(world):
+    """Kill the master's run at its first call after the stop."""
+
+    def kill(_function):
+        if STEP_BACK in world.called:
+            world.before_call, world.is_killed = lambda function: None, True
+            raise Killed
+
+    world.before_call = kill
+
+
+@pytest.mark.parametrize("node", ["pve3", None], ids=["one cable", "all cables"])
+def test_a_run_that_is_killed_after_the_stop_leaves_the_majority_writing(node):
+    with open_cut_cable() as world:
+        world.pillar["watch"] = {"failover": "auto"}
+        Fault(world, STEP, lose_public(node))
+        kill_after_the_stop(world)
+        stalls = Stalls(world)
+        assert run(world, FAILOVER)["result"] == "interrupted"
+        for _ in range(2):
+            run(world, CHECK)
+        assert list_writers(world) == MAJORITY and stalls.longest_s <= SAFE_LOSS
+
+        world.sim.repair("private")
+        world.sim.repair("public")
+        world.settle()
+        for _ in range(3):
+            world.nodes.sleep(600)
+            run(world, CHECK)
+        assert list_writers(world) == ALL
+
+
+@pytest.mark.parametrize("way", ["watch", "status", "highstate"])
+def test_a_node_whose_killed_run_should_have_started_it_again_is_started(way):
+    def strike(world):
+        world.power_off("pve2")
+        world.sim.repair("public")
+
+    with open_cut_cable() as world:
+        world.pillar["watch"] = {"failover": "auto"} if way == "watch" else {}
+        Fault(world, STEP, lose_public())
+        Fault(world, STEP_BACK, strike)
+        kill_after_the_stop(world)
+        assert run(world, FAILOVER)["result"] == "interrupted"
+        world.settle()
+        assert is_stopped(world) and not list_writers(world)
+        stalls = Stalls(world)
+        if way == "watch":
+            for _ in range(2):
+                run(world, CHECK)
+        elif way == "status":
+            world.follow(world.ask_status()["command"])
+        else:
+            world.highstate("pve3")
+        assert list_writers(world) == ["pve1", "pve3"] and stalls.longest_s <= LIMIT_S
+
+
+@contextlib.contextmanager
+def open_two_returns(*lossy):
+    """Corosync is stopped on two of five nodes. No UDP test can show the loss on the paths of some."""
+    with open_world("guide/5/generated") as world:
+        world.has_master = False
+        world.sim.close_test_ports("private")
+        for name in ("pve4", "pve5"):
+            world.nodes.service_stop(name, "corosync")
+        for name in lossy:
+            world.sim.lose("private", 30, name)
+        world.settle()
+        yield world
+
+
+def rejoin_beside(world, first, second, function):
+    """Rejoin on one console, and on a second one when the first calls a function; return both reports."""
+    reports = {}
+
+    def type_on(name):
+        reports[name] = world.type("salt-call --local corosync.apply rejoin=True", [name])[0]
+
+    def interrupt(called):
+        if called == function:
+            world.before_call = lambda function: None
+            type_on(second)
+
+    world.before_call = interrupt
+    type_on(first)
+    return reports
+
+
+@pytest.mark.parametrize(
+    "lossy, moment",
+    [
+        (["pve4"], "corosync.stage"),
+        (["pve4"], "corosync.wait"),
+        (["pve4"], STEP_BACK),
+        (["pve5"], "corosync.wait"),
+        (["pve4", "pve5"], "corosync.stage"),
+    ],
+)
+def test_of_two_consoles_that_rejoin_at_once_those_with_a_lossy_path_step_back(lossy, moment):
+    with open_two_returns(*lossy) as world:
+        reports = rejoin_beside(world, "pve4", "pve5", moment)
+        assert all("stepped-back" in list_codes(reports[name]) for name in lossy)
+        assert list_writers(world) == [name for name in world.running if name not in lossy]
+
+
+@pytest.mark.parametrize("is_first", [True, False])
+def test_two_lossy_nodes_that_rejoin_seconds_apart_both_stay_out(is_first):
+    """The simulator runs one console at a time, so pve5 only starts and stops as its console would."""
+
+    def play_other_console(function):
+        if is_first and function == "corosync.try_write" and world.nodes.clock < stops_at:
+            world.nodes.service_start("pve5", "corosync")
+        elif world.nodes.clock >= stops_at:
+            world.nodes.service_stop("pve5", "corosync")
+        world.settle()
+
+    with open_two_returns("pve4", "pve5") as world:
+        if not is_first:
+            world.nodes.service_start("pve5", "corosync")
+            world.settle()
+        stops_at, world.before_call = world.nodes.clock + (40 if is_first else 15), play_other_console
+        report = world.type("salt-call --local corosync.apply rejoin=True", ["pve4"])[0]
+        assert "stepped-back" in list_codes(report) and list_writers(world) == ALL

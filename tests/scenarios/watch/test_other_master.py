@@ -4,12 +4,14 @@ import itertools
 import threading
 
 import pytest
+from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.node import runs
 from pve_corosync.run import name_phase
 from pve_corosync.tools.salt_errors import BUSY_ERROR
 from pve_corosync.watch import other_master, timers
 
 from tests.support.incidents.world import CHANGING
+from tests.support.simulator.second_fault import Stalls, list_writers
 from tests.support.simulator.simulated_daemon import read_return_s
 from tests.support.simulator.simulated_minion import load_folder
 from tests.support.simulator.timeline import open_watched_cluster
@@ -98,6 +100,29 @@ def test_only_one_master_carries_out_a_failover(line, tmp_path):
     masters.watch([str(tmp_path / name) for name in "AB"], 60)
     assert not line.outsiders and list_name_networks(line) == {"public"}
     assert len(masters.changers) == 1
+
+
+@pytest.mark.parametrize("do_both_agree", [True, False])
+def test_two_masters_stop_only_one_node_for_a_stall(line, tmp_path, do_both_agree):
+    """Loss is random, so one master may miss it on one path, and blame the far end of the other."""
+    caches, loss, stopped = [str(tmp_path / name) for name in "AB"], line.sim.loss, set()
+
+    def measure_loss(network, *ends):
+        is_missed = not do_both_agree and threading.current_thread().name == caches[1] and "pve3" in ends
+        return 0 if is_missed else loss(network, *ends)
+
+    def note_stopped(_seconds):
+        stopped.update(name for name, daemon in line.sim.daemons.items() if not daemon.runs)
+
+    line.cut_network("public")
+    line.sim.lose("private", 30, "pve1")
+    line.sim.loss = measure_loss
+    line.settle()
+    line.world.nodes.stopwatches.append(note_stopped)
+    stalls = Stalls(line.world)
+    Masters(line).watch(caches, 60)
+    assert stopped == {"pve1"} and list_writers(line.world) == ["pve2", "pve3"]
+    assert stalls.longest_s <= SAFE_LOSS
 
 
 def lose_master_after_the_links(line, monkeypatch, tmp_path):

@@ -38,7 +38,12 @@ class StepBackFunctions:
         return {}
 
     def corosync_try_write(self, name, request):
-        sim, seconds = self.sim, json.loads(bytes.fromhex(request))["seconds"]
+        test = json.loads(bytes.fromhex(request))
+        claim = test["stops"] and self.run_on_node(name, step_back.claim_stop, test["stops"], test["seconds"])
+        return (claim or {}) | self._try_write(name, test["seconds"])
+
+    def _try_write(self, name, seconds):
+        sim = self.sim
         can_write = sim.has_quorum(name) and sim.write_seconds(name) <= seconds
         ended, nodes = self.tried_writes
         if ended != self.clock or name in nodes:  # the nodes of one call wait side by side
@@ -73,4 +78,7 @@ class StepBackFunctions:
                 self.sim.start_qdevice(name)
             return error or order
         self.sleep(STOP_S)
-        return self.run_on_node(name, step_back.stop_corosync) or order
+        error = self.run_on_node(name, step_back.stop_corosync)
+        if not error and order["txn"]:
+            self.corosync_finish(name, order["txn"])
+        return error or order

@@ -50,6 +50,14 @@ def test_facts_from_before_the_stop_do_not_delete_its_note(programs, state):
     assert step_back.renew_note(mock.Mock(quorate=True, writable=True)) == (state == "inactive")
 
 
+def test_an_announced_stop_keeps_another_out_only_for_a_while(programs):
+    with mock.patch.object(step_back, "time") as clock:
+        clock.monotonic.side_effect = [100, 105 + step_back.CLAIM_S, 107 + step_back.CLAIM_S]
+        assert not step_back.claim_stop(["pve3"], 6)
+        assert step_back.claim_stop(["pve2"], 6) == {"is_contested": True}
+        assert not step_back.claim_stop(["pve2"], 6)
+
+
 def test_only_the_backup_with_the_digest_is_restored(programs):
     for data in (b"first", b"second"):
         files.back_up(files.LOCAL_COPIES, data)
