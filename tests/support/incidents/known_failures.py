@@ -12,7 +12,7 @@ class KnownFailure:
     sequence: str
     broken: str  #: the rule, and what the judge says
     cause: str
-    seeds: tuple[int, ...] = ()  #: the fixed seeds that break this rule for the same cause
+    seeds: tuple[int, ...] = ()  #: the seeds that break this rule for the same cause
     faults: tuple[str, ...] = ()  #: for a grave rule, the independent ones among its events
 
     @property
@@ -38,7 +38,7 @@ KNOWN_FAILURES = {
         cable drops packets above 1500 bytes; operator; lan fails between pve2 and pve3""",
         "traffic: hosts file of pve2-pve3 is on lan, which is down, though cable works",
         "Names and migration move for all nodes or for none, and the move would harm the other pairs.",
-        seeds=(8,),
+        seeds=(8, 9_000_032),
     ),
     "a node has missed a renumbering, and its old network fails": KnownFailure(
         """guide/3/generated: add_ring public; operator; renumber private; the minion of pve3 stops;
@@ -189,5 +189,47 @@ KNOWN_FAILURES = {
         ring0 closes the test ports; lan fails; ring0 loses 5 % on pve3""",
         "quorum: none on pve3, though ring0 connects all",
         "No test can show the repair, so the node rejoins only by force. Status says so.",
+    ),
+    "the network of a failover is removed from the pillar, and fails": KnownFailure(
+        """guide, migration network/3/old: private fails; bulk fails; operator; remove public;
+        private returns; public fails; the watch checks""",
+        "watch: it did not end this: traffic: hosts file of pve1-pve2 is on public, which is down, "
+        "though private works",
+        "The watch warns, and leaves a network that the pillar lacks. Quorum stays; status names a failover.",
+        seeds=(9_000_023,),
+    ),
+    "status recommends a failback to a network whose loss both filters hide": KnownFailure(
+        """home lab/2/generated: Proxmox's firewall is on; lan closes the test ports; lan loses 10 %;
+        operator; operator""",
+        "progress: salt-run corosync.failback was named, and is refused: network-unstable",
+        "No test packet of status passes. The failback's own test shows the loss, and nothing is changed.",
+        seeds=(9_000_045,),
+    ),
+    "a spare network returns after Corosync was stopped on a node with a lossy path": KnownFailure(
+        """one link, two spares/3/bare: public fails; private loses 10 % on pve3; lan fails; operator;
+        lan returns; operator""",
+        "quorum: none on pve3, though lan connects all",
+        "The others would have to fail over first, and the node rejoin then. Status names only the repair.",
+        seeds=(9_000_036,),
+    ),
+    "the only link of four nodes fails, and the last spare turns lossy at one after the plan": KnownFailure(
+        """one link, two spares/4/generated: the watch is armed; public fails;
+        lan loses 30 % on pve3 after the plan; private fails""",
+        "time: writes returned only after 42 s",
+        "The failover must fail before the watch stops the node. That ends 10 s before HA's limit.",
+    ),
+    "a failed run has left different files, and only a link with strict ping settings is left": KnownFailure(
+        """rented, private migration/3/generated/routed=public: Proxmox's firewall is on;
+        the pillar is protected; operator; lossy links are never found down; pve3 goes off; public loses 10 %;
+        private returns with 30 % loss before the first step; operator;
+        pve1 loses public, the network of its minion; private drops packets above 1450 bytes;
+        the master is cut off; operator""",
+        "quorum: none on pve1, pve2, though private connects all",
+        "The consoles only make their files equal, and keep the settings. No write would pass that network.",
+    ),
+    "a node with a silent minion has a lossy path, and the spare network is down": KnownFailure(
+        "guide/3/generated: public fails; private loses 30 % on pve3; the minion of pve3 stops; operator",
+        "progress: salt-call --local corosync.failover has just changed nothing, and is named again",
+        "The master names the consoles' failover, which finds no network. Its note has the right stop.",
     ),
 }
