@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import collections
 import itertools
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import Literal
 
@@ -117,14 +118,16 @@ def _delays_stop(diagnosis: Diagnosis, failover: Failover) -> bool:
     return bool(find_stalling_minority(diagnosis))
 
 
-def find_stalling_minority(diagnosis: Diagnosis) -> list[str]:
+def find_stalling_minority(diagnosis: Diagnosis, silent: Collection[str] = ()) -> list[str]:
     """Return the few nodes whose unstable paths stall the writes of the whole cluster.
 
     Return an empty list unless at least two other nodes would keep quorum without these nodes, over paths
     that were measured as stable.
+
+    :param silent: Members that do not answer, and are known to have such a path.
     """
     view = diagnosis.networks
-    minority = _cover_pairs([*itertools.chain(*view.disturbing.values())], {*diagnosis.nodes})
+    minority = [*silent, *_cover_pairs([*itertools.chain(*view.disturbing.values())], {*diagnosis.nodes})]
     # Count the votes, because the daemons report no membership while the loss keeps changing it.
     others = [name for name in view.topology.running if name not in minority]
     has_device = all(view.cluster.node(name).quorum.get("qdevice_votes") for name in others)

@@ -47,7 +47,7 @@ def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
     absent = absent_members.list_members(view, stalling)
     if absent and not absent_members.has_substitute(view, stalling):
         text = format_message("unstable/repair", repair=describe_repair(view, networks))
-        return Conclusion(UNSTABLE, f"{headline} {text}")
+        return Conclusion(UNSTABLE, f"{headline} {text}", notes=outage.offer_stop(diagnosis, absent))
     if skipped := [name for name in absent if name in diagnosis.skip]:
         text = diagnosis.format_message("unstable/skipped", nodes=skipped)
         return Conclusion(UNSTABLE, f"{headline} {text}")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from pve_corosync import commands
@@ -92,12 +92,12 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
     advice = advise_failover(diagnosis)
     if advice.irreplaceable:
         repair = describe_repair(diagnosis.networks, advice.irreplaceable)
-        return format_message("unstable/repair", repair=repair), Command(notes=_offer_stop(diagnosis))
+        return format_message("unstable/repair", repair=repair), Command(notes=offer_stop(diagnosis))
     failover = advice.failover
     is_live = failover.strategy == "live"
     if not failover.layout or (diagnosis.hung and (not is_live or advice.need == "traffic")):
         text, command = _advise_without_failover(diagnosis, failover)
-        return text, replace(command, notes=[*command.notes, *_offer_stop(diagnosis)])
+        return text, replace(command, notes=[*command.notes, *offer_stop(diagnosis)])
     view = diagnosis.networks
     stalling = absent_members.list_members(view, absent_members.find_stalling(view))
     if not diagnosis.on_node and (silent := [name for name in stalling if name in failover.skip_reasons]):
@@ -127,7 +127,7 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
         text = format_message("failover/without", way=text, price=skipped)
     notes = _describe_silent_networks(diagnosis, networks)
     if diagnosis.find_failed_ports(target):  # this failover has to wait for a repair
-        notes += _offer_stop(diagnosis)
+        notes += offer_stop(diagnosis)
     if unreachable := [node for node in failover.skip_reasons if node not in diagnosis.nodes]:
         key = "failover/later-there" if diagnosis.on_node else "failover/later"
         notes += diagnosis.node_command(unreachable, commands.REJOIN).format_note(key, nodes=unreachable)
@@ -165,21 +165,27 @@ def _describe_silent_networks(diagnosis: Diagnosis, targets: list[str]) -> list[
     return notes
 
 
-def _offer_stop(diagnosis: Diagnosis) -> list[str]:
+def offer_stop(diagnosis: Diagnosis, silent: Collection[str] = ()) -> list[str]:
     """Return a note that stopping Corosync on the nodes with unstable paths lets the others write again.
 
     This is only a note and not the verdict's command, because the stopped nodes lose quorum, and HA may reset
     them.
 
     The list is empty if the other nodes can write already, or would not keep quorum over stable paths.
+
+    :param silent: Members with such a path that do not answer. The command is then for the consoles.
     """
-    nodes = find_stalling_minority(diagnosis)
+    nodes = find_stalling_minority(diagnosis, silent)
     others = [name for name in diagnosis.with_quorum if name not in nodes]
     if not nodes or all(diagnosis.observed.node(name).write_hangs is False for name in others):
         return []
-    armed = [name for name in nodes if diagnosis.nodes[name].armed]
+    has_ha = any(node.armed for node in diagnosis.nodes.values())
+    armed = [name for name in nodes if (has_ha if name in silent else diagnosis.nodes[name].armed)]
     price = format_message("unstable/stop/ha", nodes=armed) if armed else ""
     stop = diagnosis.node_command(nodes, "service.stop corosync")
+    if silent:
+        stop = Command("systemctl stop corosync")
+        price += format_message("unstable/stop/there", nodes=nodes)
     return stop.format_note("unstable/stop", nodes=nodes, others=others, price=price)
 
 
@@ -192,7 +198,9 @@ def advise_consoles(diagnosis: Diagnosis, silent: list[str]) -> tuple[str, Comma
     :param silent: These members.
     """
     line = commands.Console().command("corosync.failover")
-    return format_message("unstable/consoles", nodes=silent), Command(line, diagnosis.members)
+    return format_message("unstable/consoles", nodes=silent), Command(
+        line, diagnosis.members, notes=offer_stop(diagnosis, silent)
+    )
 
 
 def advise_restart(diagnosis: Diagnosis) -> tuple[str, Command]:

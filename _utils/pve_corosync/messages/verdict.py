@@ -174,6 +174,7 @@ unstable/consoles | {nodes:and} {nodes:does|do} not answer, and a failover must 
 unstable/repair | No other network is better: {repair}.
 unstable/stop | {others:and} can write again if you stop Corosync on {nodes:and}, which then {nodes:has|have} no quorum.{price}
 unstable/stop/ha |  HA THEN RESETS {nodes:and}, with {nodes:its|their} guests; after the boot, stop Corosync again.
+unstable/stop/there |  Type on the console of {nodes:and}:
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 counting | {cluster} has quorum. Link {link} ({network}) answers again, and Corosync reconnects it within {seconds} s.
 dead-link/ban | If {networks:and} {networks:works|work} for other traffic, CrowdSec or sshguard may have banned a node: see "Lift a ban" in firewall.md in the manual.

@@ -156,3 +156,12 @@ def test_loss_on_a_single_path_stops_no_node_while_either_end_is_busy(open_last_
     world.nodes.busy_nodes.add(busy)
     check(world)
     assert list_stopped(world) == stopped
+
+
+@pytest.mark.parametrize(("lossy", "is_offered"), [("pve3", True), (None, False)])
+def test_status_offers_the_stop_on_the_console_of_a_silent_node(open_last_network, lossy, is_offered):
+    world = open_last_network()
+    world.sim.lose("private", 30, lossy)
+    world.stopped_minions.add("pve3")
+    world.settle()
+    assert ("  systemctl stop corosync" in world.ask_status().get("also", ())) == is_offered

@@ -455,6 +455,14 @@ class Player(
                 self.world.type(line)
                 self.reports = []
                 return line
+            if line == "systemctl stop corosync":  # for the consoles of nodes that do not answer
+                self.log(f"  $ {line}")
+                for name in {*self.world.running} - {*self.world.present}:
+                    self.world.nodes.service_stop(name, "corosync")
+                self.world.settle()
+                self.judge.accept_state()
+                self.reports = []
+                return line
         return None
 
     def _has_found_silent_network_down(self):
