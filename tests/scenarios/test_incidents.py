@@ -46,6 +46,8 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "the operator awaits the repair of a renamed network": """recommended/2/generated:
+        the pillar wants degraded; rename lan; lan fails on pve1""",
     "a node whose minion is silent falls back to a lossy network": """rented/3/old: private loses 30 %;
         operator; public fails between pve1 and pve3; the minion of pve3 stops; operator""",
     "the only link fails, and the spare network turns lossy at one node": """guide/3/generated:

@@ -190,6 +190,20 @@ KNOWN_FAILURES = {
         "quorum: none on pve3, though ring0 connects all",
         "No test can show the repair, so the node rejoins only by force. Status says so.",
     ),
+    "the last link fails during a failover to a layout that was named": KnownFailure(
+        "minimum, migration network/2/old: lan fails; ring0 fails after change 1; operator",
+        "time: salt-run corosync.failover avoid-lan-via-bulk has left writes stopped, "
+        "though bulk is sound between pve1, pve2",
+        "A run never leaves a layout that the operator has named. It stops, and names the failover.",
+        seeds=(112,),
+    ),
+    "the only link fails at the end of a move of the names": KnownFailure(
+        "rented/4/old: private fails after change 3; renumber public unapplied; operator",
+        "time: salt-run corosync.move_primary nominal has left writes stopped, "
+        "though public2 is sound between pve1, pve2, pve3",
+        "A single phase changes no link. Status names the failover, and an armed watch makes it.",
+        seeds=(37,),
+    ),
     "the network of a failover is removed from the pillar, and fails": KnownFailure(
         """guide, migration network/3/old: private fails; bulk fails; operator; remove public;
         private returns; public fails; the watch checks""",

@@ -27,7 +27,7 @@ from tests.support.incidents import (
     write_time,
 )
 from tests.support.incidents.rules import GRAVE_RULES, BrokenRule
-from tests.support.incidents.truth import check_truth
+from tests.support.incidents.truth import check_truth, find_network
 from tests.support.incidents.watch_duty import WATCH
 from tests.support.incidents.world import LOCK_TTL_S, Killed, build_world
 from tests.support.simulator.simulated_cluster import TwoSides
@@ -549,7 +549,8 @@ class Player(
         awaited = verdict.get("after_repair") or ()
         if "failover" in verdict:  # nobody waits with that for a network that works
             pairs = [*itertools.combinations(self.world.running, 2)]
-            return not all(sim.is_steady(network, *pair) for network in awaited for pair in pairs)
+            networks = [find_network(self.world, name) or name for name in awaited]
+            return not all(sim.is_steady(network, *pair) for network in networks for pair in pairs)
         return bool(awaited) and (is_down or (self.sequence.uncabled in awaited and not self.is_over))
 
     def _can_know(self, consoles):
@@ -565,7 +566,9 @@ class Player(
         verdicts = [report.get("verdict") or {} for report in self.reports]
         applies_edit = any(row.get("kind") == "pillar-changed" and row["command"] == line for row in verdicts)
         could_write = write_time.can_majority_write(self.world.sim)
-        with self.judge_preference(line), self.judge.count():
+        # After a power cut, the watch must not act within the grace. HA's watchdog is not armed yet.
+        must_wait = "watch_look" in line and watch_duty.is_booting(self.world) and not could_write
+        with self.judge_preference(line), contextlib.nullcontext() if must_wait else self.judge.count():
             self.reports = self.world.type(line, consoles)
             self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
         is_away = "apply nominal" in line and self.world.pillar["layout"] != "nominal"

@@ -44,9 +44,9 @@ def _check_tables(world, report):
     for name, states in (report.get("networks") or {}).items():
         peers = [peer for peer in world.running if peer != name]
         for network in [network for network, state in states.items() if state == "up"]:
-            if not _find_network(world, network):  # one that the pillar has lost
+            if not find_network(world, network):  # one that the pillar has lost
                 continue
-            if peers and not any(sim.alive(_find_network(world, network), name, peer) for peer in peers):
+            if peers and not any(sim.alive(find_network(world, network), name, peer) for peer in peers):
                 yield f"{network} is shown as up on {name}, which reaches no node there"
         for network in [network for network, state in states.items() if state in ("DOWN", "UNSTABLE")]:
             if _is_faultless(world, network):
@@ -55,7 +55,7 @@ def _check_tables(world, report):
 
 def _is_faultless(world, name):
     """Return whether a network of the pillar is sound between all running nodes, and none blocks it."""
-    sim, network = world.sim, _find_network(world, name)
+    sim, network = world.sim, find_network(world, name)
     pairs = [*itertools.combinations(world.running, 2)]
     if not network or not pairs or any(muted == network for muted, _node in sim.muted | sim.shunned):
         return False
@@ -78,7 +78,7 @@ def _check_verdict(world, verdict):
         for pair in itertools.combinations(
             data["between"] if key.endswith(("/without", "/some")) else members, 2
         ):
-            if not world.sim.alive(_find_network(world, network), *pair):
+            if not world.sim.alive(find_network(world, network), *pair):
                 yield f"{network} is called up, and is down between {' and '.join(pair)}"
 
 
@@ -98,11 +98,11 @@ def _check_health(world, skip):
     layout = world.pillar["layouts"][world.pillar["layout"]]
     needed = {link["network"] for link in layout["links"].values() if not link.get("optional")}
     for network, pair in itertools.product(sorted(needed), itertools.combinations(nodes, 2)):
-        if not sim.alive(_find_network(world, network), *pair):
+        if not sim.alive(find_network(world, network), *pair):
             yield f"it is called healthy, and the link on {network} is down between {' and '.join(pair)}"
 
 
-def _find_network(world, name):
+def find_network(world, name):
     """Return the simulator's name of a network of the pillar."""
     rows = [row["addresses"] for row in world.pillar["nodes"].values()]
     return next((world.sim.nets[addresses[name]] for addresses in rows if name in addresses), None)
