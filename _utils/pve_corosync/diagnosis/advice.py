@@ -124,10 +124,11 @@ def find_stalling_minority(diagnosis: Diagnosis, silent: Collection[str] = ()) -
     Return an empty list unless at least two other nodes would keep quorum without these nodes, over paths
     that were measured as stable.
 
-    :param silent: Members that do not answer, and are known to have such a path.
+    :param silent: Members that do not answer, and are at one end of such a path.
     """
     view = diagnosis.networks
-    minority = [*silent, *_cover_pairs([*itertools.chain(*view.disturbing.values())], {*diagnosis.nodes})]
+    paths = [*view.disturbing.values(), *(absent_members.find_stalling(view).values() if silent else ())]
+    minority = _cover_pairs([*itertools.chain(*paths)], {*diagnosis.nodes, *silent})
     # Count the votes, because the daemons report no membership while the loss keeps changing it.
     others = [name for name in view.topology.running if name not in minority]
     has_device = all(view.cluster.node(name).quorum.get("qdevice_votes") for name in others)

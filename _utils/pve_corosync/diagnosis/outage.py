@@ -173,7 +173,8 @@ def offer_stop(diagnosis: Diagnosis, silent: Collection[str] = ()) -> list[str]:
 
     The list is empty if the other nodes can write already, or would not keep quorum over stable paths.
 
-    :param silent: Members with such a path that do not answer. The command is then for the consoles.
+    :param silent: Members at one end of such a path that do not answer. If one of them must stop, the command
+        is for the consoles.
     """
     nodes = find_stalling_minority(diagnosis, silent)
     others = [name for name in diagnosis.with_quorum if name not in nodes]
@@ -183,7 +184,7 @@ def offer_stop(diagnosis: Diagnosis, silent: Collection[str] = ()) -> list[str]:
     armed = [name for name in nodes if (has_ha if name in silent else diagnosis.nodes[name].armed)]
     price = format_message("unstable/stop/ha", nodes=armed) if armed else ""
     stop = diagnosis.node_command(nodes, "service.stop corosync")
-    if silent:
+    if any(name in silent for name in nodes):
         stop = Command("systemctl stop corosync")
         price += format_message("unstable/stop/there", nodes=nodes)
     return stop.format_note("unstable/stop", nodes=nodes, others=others, price=price)

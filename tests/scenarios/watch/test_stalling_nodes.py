@@ -165,3 +165,12 @@ def test_status_offers_the_stop_on_the_console_of_a_silent_node(open_last_networ
     world.stopped_minions.add("pve3")
     world.settle()
     assert ("  systemctl stop corosync" in world.ask_status().get("also", ())) == is_offered
+
+
+def test_status_does_not_offer_to_stop_a_silent_node_for_the_cable_of_another(open_last_network):
+    world = open_last_network("guide/5/generated")
+    world.sim.lose("private", 30, "pve1")
+    world.stopped_minions.add("pve5")
+    world.settle()
+    (stop,) = [line for line in world.ask_status()["also"] if "stop corosync" in line]
+    assert "service.stop" in stop and "pve1" in stop and "pve5" not in stop
