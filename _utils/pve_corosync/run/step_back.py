@@ -121,11 +121,12 @@ class StepBack:
                 return  # only the rollback brings the writes back
         for _round in range(REJOIN_ROUNDS if self.is_rejoin else 1):
             tests = try_writes(run, self.members, 1.5 * self.stall_s)
-            if not tests or any(test["can_write"] for test in tests.values()):
+            if any(test["can_write"] for test in tests.values()):
                 return
-            if not self._have_quorum_alone(run, tests):
+            if tests and not self._have_quorum_alone(run, tests):
                 break
-        self._start_joiners(run)
+        if tests:  # without any answer, a start would most likely stall the members again
+            self._start_joiners(run)
 
     def _have_quorum_alone(self, run: Run, tests: dict[str, majority.WriteTest]) -> bool:
         """A console may have to ask over the lossy path, so it also counts the members that others reach."""

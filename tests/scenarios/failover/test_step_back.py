@@ -176,8 +176,12 @@ def silence_members(world, is_busy=False):
 def test_a_console_that_gets_no_answer_in_time_stops_its_own_node(is_busy):
     with open_lossy_return() as world:
         silence_members(world, is_busy)
+        called = []
+        world.before_call = called.append
         assert "stepped-back" in list_codes(rejoin(world))
         assert list_writers(world) == MAJORITY
+        # only a member's test write frees a pmxcfs that still waits for the stopped node
+        assert called[called.index(STEP_BACK) :].count("corosync.try_write") == 3 * len(MAJORITY)
 
 
 @pytest.mark.parametrize(
