@@ -18,7 +18,7 @@ from pve_corosync.diagnosis.failover_choice import choose_failover, choose_move,
 from pve_corosync.diagnosis.failover_search import Failover
 from pve_corosync.diagnosis.outage import list_obstacles
 from pve_corosync.findings import Finding
-from pve_corosync.history.journal import NAME_FAULTS, find_last_test, find_ssh_failure
+from pve_corosync.history.journal import find_last_test, find_ssh_failure
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
@@ -59,8 +59,7 @@ class NextOutage:
     @property
     def is_partial(self) -> bool:
         """Whether the failover would end the outage, and only SSH, its forwarding or port 8006 would fail."""
-        codes = self.test["codes"] if self.test and not self.test["ok"] else ()
-        return not self.obstacles and any(code in NAME_FAULTS for code in codes)
+        return not self.obstacles and bool(self.test and self.test.get("is_partial"))
 
 
 # The result is cached, because several rules of the verdict and its report need the same prediction.
@@ -71,10 +70,20 @@ def predict_outage(diagnosis: Diagnosis) -> NextOutage | None:
     Return None if no link is connected.
     """
     outages = [_simulate_failure(diagnosis, network) for network in diagnosis.topology.alive()]
-    # The worst outage is one whose failover would fail, wholly or else in part. Next is one for which no
-    # layout helps, and then one that needs a failover at all.
-    outages.sort(key=lambda row: (row.ok is not False, row.is_partial, row.ok is True, not row.failover))
-    return outages[0] if outages else None
+    return min(outages, key=_rank_outage, default=None)
+
+
+def _rank_outage(outage: NextOutage) -> tuple[bool, ...]:
+    """Put first an outage whose failover would fail, and next one for which no layout helps.
+
+    Then comes one whose failover would fail only in part, and then one that needs a failover at all.
+    """
+    return (
+        outage.ok is not False or outage.is_partial,
+        outage.ok is not None,
+        bool(outage.ok),
+        not outage.failover,
+    )
 
 
 def list_failovers(diagnosis: Diagnosis) -> list[str]:

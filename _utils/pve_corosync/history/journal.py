@@ -163,10 +163,12 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
     """Return ``{"at", "ok", "summary", "codes", "is_complete"}`` of the last test of a layout, or None.
 
     ``codes`` are the codes of the test's findings, and ``is_complete`` says whether SSH, its forwarding
-    and port 8006 have worked between the nodes. A rehearsal by ``corosync.probe`` is a test, and so is a
-    successful change to the layout. A passed test no longer counts if the layout has other addresses or ports
-    now. A failed test counts until the layout is tested again. It is ignored from the start if a network of
-    the pillar's layout was down during the test. A test that only missed an address gives None.
+    and port 8006 have worked between the nodes. ``is_partial`` is added if the test has failed for these.
+
+    A rehearsal by ``corosync.probe`` is a test, and so is a successful change to the layout. A passed test no
+    longer counts if the layout has other addresses or ports now. A failed test counts until the layout is
+    tested again. It is ignored from the start if a network of the pillar's layout was down during the test. A
+    test that only missed an address gives None.
 
     :param past: The runs as :func:`summarize_run` returns them, the newest first.
     """
@@ -182,6 +184,8 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
             if ok and phase.get("fingerprint") != layout.fingerprint:
                 return None
             details = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
+            if phase.get("ssh_error") and phase["ssh_error"] == phase.get("error"):
+                details["is_partial"] = True
             is_complete = any(row.get("ssh_error") == "" for row in run["phases"])
             is_complete &= {*details["codes"]}.isdisjoint((*NAME_FAULTS, "web-untested"))
             return details | {"at": run["begun_at"], "ok": ok, "is_complete": is_complete}
@@ -207,7 +211,7 @@ def find_ssh_failure(past: Iterable[PastRun], layouts: Layouts, network: str) ->
     if not (failures := [*itertools.takewhile(lambda test: test["ssh_error"], tests)]):
         return None
     last = {"at": failures[0]["at"], "ok": False, "summary": failures[0]["ssh_error"], "codes": [SSH_REFUSED]}
-    return last | {"can_earn_ban": any(test.get("can_earn_ban") for test in failures)}
+    return last | {"is_partial": True, "can_earn_ban": any(test.get("can_earn_ban") for test in failures)}
 
 
 def find_closed_networks(past: Iterable[PastRun], layouts: Layouts) -> dict[str, float]:

@@ -64,6 +64,18 @@ def test_an_obstacle_to_the_failover_is_named_and_recorded_on_the_nodes(fault, c
     assert backend.rehearsed == dict.fromkeys(NODES, {"layout": "degraded", "ok": False})
 
 
+@pytest.mark.parametrize("is_file_refused", [False, True])
+def test_a_failed_login_makes_a_test_partial_only_if_the_links_would_work(is_file_refused):
+    backend = cluster(dead=())
+    backend.no_ssh.add("pve2")
+    if is_file_refused:
+        backend.stage_says["pve2"] = "parse error in config"
+    probe(backend)
+    assert (
+        "is_partial" in journal.find_last_test([past(backend)], backend.request.layout)
+    ) != is_file_refused
+
+
 def test_a_fault_that_status_knows_fails_the_rehearsal_too():
     """The keys differ: each port is open, and a reload would disconnect the nodes."""
     backend = cluster(dead=())
