@@ -90,7 +90,7 @@ def test_a_filtered_port_is_found_and_its_rule_opens_it(cluster):
     (problem,) = report["findings"]
     assert (problem["code"], problem["data"]) == (
         "port-filtered",
-        {"link": 0, "port": 5405, "nodes": ["pve1", "pve2"]},
+        {"link": 0, "network": "public", "port": 5405, "nodes": ["pve1", "pve2"]},
     )
     rule = f"ip saddr {PUBLIC['pve1']} udp dport 5405 accept"
     assert f"'{rule}'" in problem["remedy"] and "on pve2" in problem["remedy"]
