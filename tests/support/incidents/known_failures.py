@@ -94,7 +94,7 @@ KNOWN_FAILURES = {
         "minimum/3/bare: lan loses 10 %; ring0 drops large packets; the watch checks",
         "watch: after its run had stopped for an outage, it checked 2 times",
         "No simulated reload gets through that loss. The fault is the same, so the next try waits 10 s.",
-        seeds=(223, 349),
+        seeds=(223, 349, 7_000_016),
     ),
     "jumbo frames get lost, and the only other link is down for its loss": KnownFailure(
         """home lab, cable as link 1/2/generated: lan has jumbo frames; cable loses 40 %; operator;
