@@ -46,8 +46,8 @@ class Terminal:
         self._has_lost |= not self._quorate >= before.intersection(self.world.running)
 
     def _dispatch(self, line):
-        if line == UNINSTALL:
-            return self._check_uninstall()
+        if line.startswith(UNINSTALL):
+            return self._check_uninstall(line.partition(" force=")[2].split(","))
         program, *words = [word for word in shlex.split(line) if not word.startswith("-")]
         if program == "salt-run" or {"corosync.apply", "corosync.failover", "corosync.failback"} & {*words}:
             return build_report(has_failed=True) | [{}, *self.world.type(line)][-1]
@@ -85,15 +85,22 @@ class Terminal:
                 findings.append(item | {"forceable": False, "data": {}})
         return build_report(*findings)
 
-    def _check_uninstall(self):
+    def _check_uninstall(self, force):
         """Of an uninstallation, only the checks of the cluster run."""
         world = self.world
-        events = world.publish([*world.node_of], "corosync.fleet_facts", {})
-        answers = {minion: event["return"] for minion, event in events.items()}
+
+        def call_nodes(_kind, function, minions=world.node_of):
+            return {
+                minion: event["return"] for minion, event in world.publish([*minions], function, {}).items()
+            }
+
+        answers = call_nodes(dict, "corosync.fleet_facts")
         survey = [NodeSurvey(minion, world.node_of[minion], pillar=world.pillar) for minion in answers]
-        cli = types.SimpleNamespace(run=lambda function: {"nodes": {}})
+        removal = object.__new__(Removal)  # its constructor needs the master's files
+        removal.cli = types.SimpleNamespace(run=lambda function: {"nodes": {}})
+        removal.findings, removal.force, removal.call_nodes = [], force, call_nodes
         try:
-            Removal._check_clusters(types.SimpleNamespace(findings=[], cli=cli), survey, answers)
+            removal._check_clusters(survey, answers)
         except RunError as error:
             return build_report(*error.findings)
         return build_report()
