@@ -4,6 +4,7 @@ import json
 import pathlib
 
 import pytest
+from pve_corosync.messages import format_message
 
 from tests.support.salt_site import PUBLIC, TREE
 
@@ -69,7 +70,9 @@ def test_the_state_changes_the_layout_once_and_then_nothing(site):
     assert site.versions() == before
     rows = states(site, "*")
     assert [row["result"] for row in rows.values()] == [True, True], rows
-    assert len([row for row in rows.values() if row["changes"]]) == 1, rows
+    # one node changes the links of both; the other only closes its own ports
+    others = [row["changes"].get("steps", []) for row in rows.values() if not row["changes"].get("diff")]
+    assert others in ([[]], [[format_message("ports-closed")]]), others
     reached = site.versions()
     rows = states(site, "*")
     assert [(row["result"], row["changes"]) for row in rows.values()] == [(True, {})] * 2, rows
