@@ -421,7 +421,8 @@ def try_write(request: Text) -> WriteTest:
     """
     try:
         test = json.loads(bytes.fromhex(request))
-        seconds, stops = float(test["seconds"]), test.get("stops")
+        seconds = float(test["seconds"])
+        stops = test.get("stops")
     except (ValueError, KeyError, TypeError) as exc:
         raise SaltInvocationError(f"request: no seconds: {exc!r}") from None
     return (stepping_back.claim_stop(stops, seconds) if stops else {}) | stepping_back.try_write(seconds)

@@ -73,7 +73,8 @@ def claim_stop(nodes: list[str], seconds: float) -> WriteTest:
 
     Loss is random, so two masters can blame different ends of a path. Both stops together would cost quorum.
     """
-    path, now = files.path(CLAIM), time.monotonic()
+    path = files.path(CLAIM)
+    now = time.monotonic()
     with contextlib.suppress(OSError), runs.locked("stop-claim", SYSTEMD_S):
         claim = files.read_json(path)
         if claim and claim["until"] > now and claim["nodes"] != nodes:

@@ -43,7 +43,8 @@ def check_logins(run: Run, observed: Cluster) -> list[Finding]:
     may_lag = _has_our_rule(cluster, addresses)
     if may_lag and _has_only_closed_ports(_list_logins(staged)):
         run.backend.sleep(FIREWALL_ROUND_S)
-        staged, may_lag = _log_in(run, targets), False
+        staged = _log_in(run, targets)
+        may_lag = False
     findings = _check_ssh(run, cluster, _list_logins(staged))
     # A console tests these only from its own node, so it must not stop a move that another one has begun.
     if not run.request.console or len(movers) == len(cluster.members):

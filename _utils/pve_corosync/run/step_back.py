@@ -184,7 +184,8 @@ def try_writes(
     :param stops: The nodes that the watch will stop if no write passes.
     """
     seconds = max(WRITE_S, seconds)
-    call, wait = _encode(seconds=seconds, stops=[*stops]), seconds + run.settings["gather_timeout"] + WAIT_S
+    call = _encode(seconds=seconds, stops=[*stops])
+    wait = seconds + run.settings["gather_timeout"] + WAIT_S
     answers = run.backend.call_nodes(nodes, "corosync.try_write", call, wait, grace=WAIT_S)
     tests = {name: response_schemas.checked(row.get("return"), _TEST)[0] for name, row in answers.items()}
     return {name: test for name, test in tests.items() if test}
