@@ -555,13 +555,13 @@ DEFECTS = {
     "status does not offer to stop the minority": (
         LOSSY_MINORITY,
         "diagnosis.outage.find_stalling_minority",
-        lambda _diagnosis: [],
+        lambda *_args: [],
         "time: the operator has left writes stopped",
     ),
     "a node with a sound path is stopped": (
         LOSSY_MINORITY,
         "diagnosis.outage.find_stalling_minority",
-        lambda _diagnosis: ["pve2"],
+        lambda *_args: ["pve2"],
         "no harm: pve2 lost quorum",
     ),
 }
