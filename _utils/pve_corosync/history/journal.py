@@ -163,7 +163,7 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
     """Return ``{"at", "ok", "summary", "codes", "is_complete"}`` of the last test of a layout, or None.
 
     ``codes`` are the codes of the test's findings, and ``is_complete`` says whether SSH, its forwarding
-    and port 8006 have worked between the nodes. ``is_partial`` is added if the test has failed for these.
+    and port 8006 have worked between the nodes. ``is_partial`` is added if only these have failed.
 
     A rehearsal by ``corosync.probe`` is a test, and so is a successful change to the layout. A passed test no
     longer counts if the layout has other addresses or ports now. A failed test counts until the layout is
@@ -184,7 +184,7 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
             if ok and phase.get("fingerprint") != layout.fingerprint:
                 return None
             details = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
-            if phase.get("ssh_error") and phase["ssh_error"] == phase.get("error"):
+            if phase.get("is_partial"):
                 details["is_partial"] = True
             is_complete = any(row.get("ssh_error") == "" for row in run["phases"])
             is_complete &= {*details["codes"]}.isdisjoint((*NAME_FAULTS, "web-untested"))
@@ -332,8 +332,10 @@ def _summarize_phase(lines: list[dict]) -> dict:
     problems = [item for item in end.get("findings") or () if item["severity"] == "error"]
     if results.is_failure(row["result"]):
         texts = [format_message("item-seen", **item) for item in checks.values() if not item["ok"]]
-        texts += [item["text"] for item in problems if not item.get("data", {}).get("forced")]
-        row["error"] = texts[0] if texts else row["summary"]
+        causes = [item for item in problems if not item.get("data", {}).get("forced")]
+        row["error"] = [*texts, *(item["text"] for item in causes), row["summary"]][0]
+        if causes and all(item["code"] in NAME_FAULTS for item in causes):
+            row["is_partial"] = True
     if (ssh_error := _read_ssh_test(row, checks, problems)) is not None:
         row["ssh_error"] = ssh_error
     filtered = [item.get("data", {}) for item in problems if item["code"] == "port-filtered"]

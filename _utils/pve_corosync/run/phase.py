@@ -89,6 +89,7 @@ class Phase(Run):
 
     def add_problems(self, findings: list[Finding]) -> bool:
         """Add findings to the report, and return whether any is an error that ``force`` does not override."""
+        self.mark_forced(findings)
         self.add_findings(*findings)
         return bool(errors(findings, self.request.force))
 

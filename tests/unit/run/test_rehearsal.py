@@ -1,5 +1,7 @@
 """``corosync.probe`` as the rehearsal of a failover: what it finds is what the failover would meet."""
 
+import dataclasses
+
 import pytest
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
@@ -74,6 +76,16 @@ def test_a_failed_login_makes_a_test_partial_only_if_the_links_would_work(is_fil
     assert (
         "is_partial" in journal.find_last_test([past(backend)], backend.request.layout)
     ) != is_file_refused
+
+
+def test_an_error_that_was_forced_does_not_count_against_the_links():
+    backend = cluster(dead=())
+    backend.request = dataclasses.replace(backend.request, force=("port-filtered",))
+    backend.shut.add(("0 public", "pve1", "pve2"))
+    backend.no_ssh.add("pve2")
+    report, _wrong = probe(backend)
+    assert [item["code"] for item in report["findings"] if item["data"].get("forced")] == ["port-filtered"]
+    assert journal.find_last_test([past(backend)], backend.request.layout)["is_partial"]
 
 
 def test_a_fault_that_status_knows_fails_the_rehearsal_too():
