@@ -285,7 +285,8 @@ class WatchAction:
         mails.queue_stop(self.kept, ran["findings"])
         times["links"] = times["way"] = now = time.time()
         if outcome["data"].get("outcome") == "in-vain":
-            state = dataclasses.replace(state, stop_after=now + stalling_nodes.RETRY_S)
+            spared = [*stalling_nodes.list_spared(state, now), *nodes]
+            state = dataclasses.replace(state, spared=spared, stop_after=now + stalling_nodes.RETRY_S)
         self.keep(state, now, self.seen)
         return self._report_side_run(f"stop of {', '.join(nodes)}", ran, ran["findings"], times)
 

@@ -24,8 +24,13 @@ from pve_corosync.watch.decisions import Decision
 from pve_corosync.watch.state import State
 from pve_corosync.watch.watched_cluster import Answers, WatchedCluster
 
-#: seconds for which the watch stops no node after a stop that has not helped.
+#: seconds for which the watch leaves a node alone after its stop has not helped.
 RETRY_S = 600
+
+
+def list_spared(state: State, now: float) -> list[str]:
+    """Return the nodes that were just stopped in vain. The other end of their path may be the faulty one."""
+    return state.spared if 0 < state.stop_after - now <= RETRY_S else []
 
 
 def list_suspects(
@@ -33,7 +38,7 @@ def list_suspects(
 ) -> list[str]:
     """Return the minority on whose paths alone loss was measured, if the watch has no other remedy. Pure."""
     view = seen.view
-    is_held = now < state.paused_until or 0 < state.stop_after - now <= RETRY_S or seen.locked or seen.held
+    is_held = now < state.paused_until or seen.locked or seen.held
     if not policy.failover or is_held or not view.disturbing or list_just_paused(view.cluster):
         return []
     # HA leaves no time for a second try of a link change that has failed.
@@ -45,7 +50,7 @@ def list_suspects(
     lossy = {
         name for pair, row in measured if row and (row.limit or row.loss >= UNSTABLE_LOSS) for name in pair
     }
-    return nodes if lossy.issuperset(nodes) else []
+    return nodes if lossy.difference(list_spared(state, now)).issuperset(nodes) else []
 
 
 def confirm_stall(run: Run, seen: Answers, nodes: list[str], policy: WatchPolicy) -> Decision | None:

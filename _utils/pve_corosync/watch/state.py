@@ -196,7 +196,8 @@ class State:
     synced: float = 0.0
     #: the earliest time for the next try of the daily probe; 0 until the cluster was first seen calm
     probe_after: float = 0.0
-    #: the earliest time at which the watch stops a node's Corosync again, after a stop that has not helped
+    spared: list[str] = field(default_factory=list)  #: the nodes whose stop has not helped
+    #: the earliest time at which the watch stops Corosync on one of those again
     stop_after: float = 0.0
     has_probe_failed: bool = False  #: whether a check has seen that the last daily probe has failed
 

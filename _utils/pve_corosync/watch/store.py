@@ -81,7 +81,7 @@ _STATE_SHAPE = {
     "told lost probe_after stop_after": response_schemas.number,
     "last": {"do!": response_schemas.text, "time!": response_schemas.number},
     "failovers unstable": [response_schemas.number],
-    "blamed senders move_notes": response_schemas.TEXTS,
+    "blamed senders move_notes spared": response_schemas.TEXTS,
     "said checked": {"code!": response_schemas.text, "time!": response_schemas.number},
     "times": {response_schemas.text: response_schemas.maybe(response_schemas.number)},
 }

@@ -125,6 +125,33 @@ def test_two_masters_stop_only_one_node_for_a_stall(line, tmp_path, do_both_agre
     assert stalls.longest_s <= SAFE_LOSS
 
 
+@pytest.mark.parametrize(("is_seen_later", "stops"), [(True, ["pve2", "pve1"]), (False, ["pve2"])])
+def test_a_stop_that_has_not_helped_spares_only_that_node(line, tmp_path, is_seen_later, stops):
+    """The master misses the loss on one of the two paths of pve1, and so blames the far end of the other."""
+    loss, samples = line.sim.loss, []
+
+    def list_stops():
+        return [name for names, _run in itertools.groupby(samples) for name in names]
+
+    def measure_loss(network, *ends):
+        is_missed = "pve3" in ends and not (is_seen_later and any(samples))
+        return 0 if is_missed else loss(network, *ends)
+
+    def note_stopped(_seconds):
+        samples.append([name for name, daemon in line.sim.daemons.items() if not daemon.runs])
+
+    line.cut_network("public")
+    line.sim.lose("private", 30, "pve1")
+    line.sim.loss = measure_loss
+    line.settle()
+    line.world.nodes.stopwatches.append(note_stopped)
+    stalls = Stalls(line.world)
+    Masters(line).watch([str(tmp_path / "A")], 120)
+    assert list_stops() == stops
+    if is_seen_later:
+        assert list_writers(line.world) == ["pve2", "pve3"] and stalls.longest_s < 55
+
+
 def lose_master_after_the_links(line, monkeypatch, tmp_path):
     """Let another master restore quorum, and die before it moves the names."""
 
