@@ -6,7 +6,6 @@ of this module what a result means; do not keep a list of results elsewhere.
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Sequence
 from typing import Literal
 
@@ -36,42 +35,16 @@ Result = Literal[
 ]
 
 
-class Meaning(enum.Enum):
-    """What a result says about success and about changes to the cluster."""
+# What a result says about success and about changes to the cluster. Each result is in exactly one group.
+CHANGED = {"reached", "rebuilt", "removed", "done"}
+UNCHANGED = {"already", "withdrawn", "ok", "true", "ready", "written", "off"}
+PREVIEW = {"planned", "test"}
+PENDING = {"waiting", "under way"}
+#: failures that changed nothing
+REJECTED = {"refused", "errors", "not yet"}
+#: failures after which the change may be half done, so that the operator must repeat or repair it
+UNFINISHED = {"failed", "not true", "interrupted", "broken off"}
 
-    CHANGED = enum.auto()
-    UNCHANGED = enum.auto()
-    PREVIEW = enum.auto()
-    PENDING = enum.auto()
-    REJECTED = enum.auto()  #: a failure that changed nothing
-    #: a failure after which the change may be half done, so that the operator must repeat or repair it
-    UNFINISHED = enum.auto()
-
-
-MEANINGS: dict[Result, Meaning] = {
-    "reached": Meaning.CHANGED,
-    "rebuilt": Meaning.CHANGED,
-    "removed": Meaning.CHANGED,
-    "done": Meaning.CHANGED,
-    "already": Meaning.UNCHANGED,
-    "withdrawn": Meaning.UNCHANGED,
-    "ok": Meaning.UNCHANGED,
-    "true": Meaning.UNCHANGED,
-    "ready": Meaning.UNCHANGED,
-    "written": Meaning.UNCHANGED,
-    "off": Meaning.UNCHANGED,
-    "planned": Meaning.PREVIEW,
-    "test": Meaning.PREVIEW,
-    "waiting": Meaning.PENDING,
-    "under way": Meaning.PENDING,
-    "refused": Meaning.REJECTED,
-    "errors": Meaning.REJECTED,
-    "not yet": Meaning.REJECTED,
-    "failed": Meaning.UNFINISHED,
-    "not true": Meaning.UNFINISHED,
-    "interrupted": Meaning.UNFINISHED,
-    "broken off": Meaning.UNFINISHED,
-}
 BROKEN_OFF: Result = "broken off"
 UNDER_WAY: Result = "under way"
 #: phases that change no configuration, whatever their result.
@@ -80,26 +53,25 @@ READ_ONLY_PHASES = ("probe", "replication", "exit checklist")
 
 def is_success(result: Result) -> bool:
     """Return whether a result ends a command with exit code 0."""
-    return MEANINGS.get(result) in (Meaning.CHANGED, Meaning.UNCHANGED, Meaning.PREVIEW)
+    return result in CHANGED | UNCHANGED | PREVIEW
 
 
 def is_failure(result: Result) -> bool:
     """Return whether a result is a refusal or a failure. A pending result is neither that nor a success."""
-    return MEANINGS.get(result) in (Meaning.REJECTED, Meaning.UNFINISHED)
+    return result in REJECTED | UNFINISHED
 
 
 def is_unfinished(result: Result) -> bool:
-    return MEANINGS.get(result) is Meaning.UNFINISHED
+    return result in UNFINISHED
 
 
 def is_preview(result: Result) -> bool:
-    return MEANINGS.get(result) is Meaning.PREVIEW
+    return result in PREVIEW
 
 
 def may_have_changed(result: Result, phase: str = "") -> bool:
     """Return whether a command or a phase has changed the cluster, or may have before it stopped."""
-    is_writing = MEANINGS.get(result) in (Meaning.CHANGED, Meaning.PENDING, Meaning.UNFINISHED)
-    return is_writing and phase not in READ_ONLY_PHASES
+    return result in CHANGED | PENDING | UNFINISHED and phase not in READ_ONLY_PHASES
 
 
 def combine_attempts(first: Result, second: Result) -> Result:

@@ -10,7 +10,9 @@ from tests.support.simulator.network_designs import DESIGNS, build_site
 
 
 def test_every_result_has_a_meaning():
-    assert set(results.MEANINGS) == set(typing.get_args(results.Result))
+    successes = [*results.CHANGED, *results.UNCHANGED, *results.PREVIEW]
+    others = [*results.PENDING, *results.REJECTED, *results.UNFINISHED]
+    assert sorted(successes + others) == sorted(typing.get_args(results.Result))
 
 
 def test_a_result_of_a_later_release_is_neither_a_success_nor_a_failure():
