@@ -20,9 +20,7 @@ reboot-unread/start | {why}
 reboot-writes | writes to /etc/pve hang on {nodes:and}
     -> {salt-run:corosync.status}
 reboot-writes/unwritable | /etc/pve is not writable on {nodes:and}
-    -> {salt-run:corosync.status}
 reboot-writes/unstable | Corosync sends on an unstable network, so the others may lose quorum while {node} is down
-    -> {salt-run:corosync.status}
 reboot-quorum | {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
     -> {salt-run:corosync.status}
 reboot-quorum/two | {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
@@ -32,11 +30,9 @@ reboot-quorum/device | {nodes:and} would lose quorum while {node} is down: {vote
 reboot-quorum/away | {away:and} {away:is|are} offline; without {node}, too, {nodes:and} would lose quorum: {votes} of {needed} votes
     -> bring back {away:and} first: {salt-run:corosync.status}
 reboot-quorum/mute | the quorum device gives no vote; {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
-    -> {salt-run:corosync.status}
 reboot-quorum/last | after the reboot, {node} would have no quorum without {away:and}, so no guest would start
     -> bring {away:and} back first
 reboot-quorum/none | no node has quorum: no guest would start on {node} after the reboot
-    -> {salt-run:corosync.status}
 reboot-replication | replication of {jobs} failed or never ran: if {node} does not come back, its replica is old
     -> salt {minion} pvesr.run {jobs[0]}
 reboot-replication/old | job {jobs[0]} is due and has not run. If {node} does not come back, its replica is {age} old

@@ -245,7 +245,6 @@ choice/joined | Layout {layout}: another console has failed over to it.
 failover-none | {networks:and} {networks:is|are} down, and no other network can take over; nothing was changed
     -> repair {networks:and}, then check: {salt-run:corosync.status}
 failover-none/unstable | {networks:and} {networks:is|are} unstable, and no other network is better
-    -> repair {networks:and}, then check: {salt-run:corosync.status}
 failover-none/unlisted | {networks:and} {networks:is|are} down, and a failover can leave only networks of the pillar; nothing was changed
     -> add the nodes' addresses on {networks:and} to `addresses` in the pillar and run this again, or repair {networks:it|them}
 change-on-node | {text} on {node}

@@ -80,15 +80,11 @@ watch-only-tells | {cause}; report only, as corosync:watch:failover is not set
 watch-nothing-left | {cause}; layout {layout} is active already
     -> {salt-run:corosync.status}
 watch-nothing-left/skipped | {cause}; no failover can move a node that is skipped
-    -> {salt-run:corosync.status}
 watch-nothing-left/no-layout | {cause}; no failover would help
-    -> {salt-run:corosync.status}
 watch-nothing-left/unencrypted | {cause}; encryption is off, so the watch adds no link on a public network
-    -> {salt-run:corosync.status}
 watch-same-network | {cause}; layout {layout} needs the same network
     -> {salt-run:corosync.status}
 watch-same-network/unstable | {cause}; layout {layout} prefers {network}, which is no better
-    -> {salt-run:corosync.status}
 watch-too-many | {cause}; {used} failovers in 24 hours, and beyond {most} the watch fails over only if writes stop
 watch-between | no layout of the pillar is active
     -> {salt-run:corosync.plan}
