@@ -9,7 +9,7 @@ import json
 from dataclasses import dataclass, field
 from typing import Any, TypedDict
 
-from pve_corosync.tools.corosync import GUESTS, OutputError, ip_rows
+from pve_corosync.tools.corosync import GUESTS, ip_rows, reading_json
 
 #: Prints Open vSwitch's tables of bridges, ports and interfaces, each as one line of JSON.
 OVS_COMMAND = (
@@ -41,7 +41,7 @@ def parse_bonds(text: str) -> dict[str, Bond]:
     :raises OutputError: the text has an unexpected format.
     """
     bonds: dict[str, Bond] = {}
-    try:
+    with reading_json("ip -j addr", text):
         rows = ip_rows(text)
         for row in rows:
             link = row.get("linkinfo") or {}
@@ -53,8 +53,6 @@ def parse_bonds(text: str) -> dict[str, Bond]:
                     "lacp_rate": settings.get("ad_lacp_rate", "") if mode == "802.3ad" else "",
                     "cards": sorted(card["ifname"] for card in rows if card.get("master") == row["ifname"]),
                 }
-    except (ValueError, KeyError, TypeError, AttributeError) as error:
-        raise OutputError("ip -j addr", text[:80], f"not understood ({error})") from None
     return bonds
 
 
@@ -64,7 +62,7 @@ def parse_switches(text: str) -> Switches:
     :raises OutputError: the text has an unexpected format.
     """
     switches = Switches()
-    try:
+    with reading_json("ovs-vsctl", text):
         bridges, ports, interfaces = (_read_table(line) for line in text.strip().split("\n"))
         by_id = {row["_uuid"][0]: row for row in (*ports, *interfaces)}
         for bridge in bridges:
@@ -78,8 +76,6 @@ def parse_switches(text: str) -> Switches:
             cards = [row["name"][0] for row in members if row["type"] in ([""], ["system"])]
             uplinks = sorted(name for name in cards if not GUESTS.match(name))
             switches.uplinks |= dict.fromkeys(internal, uplinks)
-    except (ValueError, LookupError, TypeError) as error:
-        raise OutputError("ovs-vsctl", text[:80], f"not understood ({error})") from None
     return switches
 
 

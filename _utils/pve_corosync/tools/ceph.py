@@ -90,8 +90,5 @@ def _list_daemons(hosts: dict[str, Any], kind: str, node: str) -> list:
 
     The daemons are matched by their host name, which does not depend on the CRUSH map.
     """
-    daemons = []
-    for host, names in hosts.get(kind, {}).items():
-        if host.partition(".")[0] == node:
-            daemons += names
-    return daemons
+    by_host = hosts.get(kind, {})
+    return [name for host, names in by_host.items() if host.partition(".")[0] == node for name in names]

@@ -5,6 +5,7 @@ Sources: ``tools/corosync-cfgtool.c``, ``corosync-cmapctl.c``, ``corosync-quorum
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import ipaddress
 import json
@@ -18,6 +19,15 @@ class OutputError(ValueError):
 
     def __init__(self, tool: str, line: str, why: str = "does not fit") -> None:
         super().__init__(f"{tool}: {why}: {line.strip()!r}")
+
+
+@contextlib.contextmanager
+def reading_json(tool: str, text: str) -> Iterator[None]:
+    """Turn the errors that JSON of an unexpected shape causes into an :class:`OutputError`."""
+    try:
+        yield
+    except (ValueError, LookupError, TypeError, AttributeError) as err:
+        raise OutputError(tool, text[:80], f"not understood ({err})") from None
 
 
 def matched(tool: str, pattern: re.Pattern[str], rows: Iterable[str]) -> Iterator[re.Match[str]]:
@@ -112,9 +122,7 @@ def runtime(values: dict) -> dict:
         (``reload_status`` before the first reload; ``1`` is success). ``nodeid`` is the local node's.
     """
     nodes = {}
-    by_place = _groups(values, r"nodelist\.node\.(\d+)\.(.+)\Z")
-    for place in sorted(by_place):
-        keys = by_place[place]
+    for place, keys in sorted(_groups(values, r"nodelist\.node\.(\d+)\.(.+)\Z").items()):
         name = keys.get("name") or keys.get("ring0_addr") or f"#{place}"
         nodes[str(name)] = {"nodeid": keys.get("nodeid"), "addresses": _ring_addresses(keys)}
     interfaces = _groups(values, r"totem\.interface\.(\d+)\.(.+)\Z")
@@ -166,9 +174,7 @@ def configuration(values: dict) -> str | None:
     if not nodes or values.get("config.reload_status") not in RELOADED or "totem.key" in values:
         return None
     blocks = _groups(values, r"totem\.interface\.(\d+)\.(.+)\Z")
-    links: set[int] = set()
-    for keys in nodes.values():
-        links |= _ring_addresses(keys).keys()
+    links = {link for keys in nodes.values() for link in _ring_addresses(keys)}
     tree: dict[str, Any] = {}
     for path, value in values.items():
         *sections, key = path.split(".")
@@ -419,7 +425,7 @@ def ip_addresses(text: str) -> dict:
 
     :raises OutputError: not the JSON that iproute2 prints.
     """
-    try:
+    with reading_json("ip -j addr", text):
         return {
             row["ifname"]: [
                 str(ipaddress.ip_interface(f"{entry['local']}/{entry['prefixlen']}"))
@@ -428,8 +434,6 @@ def ip_addresses(text: str) -> dict:
             ]
             for row in ip_rows(text)
         }
-    except (ValueError, KeyError, TypeError, AttributeError) as err:
-        raise OutputError("ip -j addr", text[:80], f"not understood ({err})") from None
 
 
 def ip_cards(text: str, uplinks: dict[str, list[str]] | None = None) -> dict:
@@ -445,7 +449,7 @@ def ip_cards(text: str, uplinks: dict[str, list[str]] | None = None) -> dict:
     :param uplinks: ``{internal port: interfaces}``, if Open vSwitch itself has been asked.
     :raises OutputError: not the JSON that iproute2 prints.
     """
-    try:
+    with reading_json("ip -j addr", text):
         rows = ip_rows(text)
         below = {row["ifname"]: {row["link"]} if row.get("link") else set() for row in rows}
         guests = {row["ifname"] for row in rows if GUESTS.match(row["ifname"])}
@@ -456,8 +460,6 @@ def ip_cards(text: str, uplinks: dict[str, list[str]] | None = None) -> dict:
                 below[row["ifname"]] |= set((uplinks or {}).get(row["ifname"], guess))
             elif row.get("master") in below and row["ifname"] not in guests and _get_kind(row) != "dummy":
                 below[row["master"]].add(row["ifname"])
-    except (ValueError, KeyError, TypeError, AttributeError) as err:
-        raise OutputError("ip -j addr", text[:80], f"not understood ({err})") from None
     return {name: sorted(_cards(name, below) - guests) or [name] for name in below}
 
 
@@ -551,7 +553,5 @@ def _cards(name: str, below: dict[str, set[str]], above: tuple[str, ...] = ()) -
     """Return what an interface ends on; two that name each other lead nowhere."""
     if not below.get(name):
         return {name}
-    cards = set()
-    for lower in below[name] - {*above, name}:
-        cards |= _cards(lower, below, (*above, name))
-    return cards
+    path = (*above, name)
+    return {card for lower in below[name] - set(path) for card in _cards(lower, below, path)}

@@ -37,10 +37,15 @@ def settings(text: str) -> dict[str, dict]:
         if line.startswith("#") or not separator or key.strip() not in _USERS:
             continue
         properties[key.strip()] = parse_value(value)
-    if old := re.findall(rf"(?m)^[ \t]*{OLD_KEY}:(.*)$", text):
-        kind = "insecure" if old[-1].strip().lower() in TRUE else "secure"
+    if old := find_line(text, OLD_KEY):
+        kind = "insecure" if old[1].strip().lower() in TRUE else "secure"
         properties["migration"] = {"type": kind} | properties.get("migration", {})
     return properties
+
+
+def find_line(text: str, key: str) -> re.Match[str] | None:
+    """Return the line of a key that counts, which is the last one; its group 1 is the value."""
+    return [None, *re.finditer(rf"(?m)^[ \t]*{key}:(.*)$", text)][-1]
 
 
 def parse_value(value: str) -> dict[str, str]:
@@ -78,27 +83,21 @@ def where_data_goes(settings: dict, interfaces: dict) -> tuple[dict, list[Findin
 
     :param interfaces: ``{interface: [address/prefix]}`` of the interfaces that are up.
     """
-    own = set()
-    for texts in interfaces.values():
-        own |= {ipaddress.ip_interface(text).ip for text in texts}
+    own = {ipaddress.ip_interface(text).ip for texts in interfaces.values() for text in texts}
     networks = {}
     problems = []
     for network, users in data_networks(settings).items():
         there: list[str] = []
-        code = ""
         error = None
         try:
             wanted = ipaddress.ip_network(network, strict=False)
             there = sorted(str(address) for address in own if address in wanted)
+            code = "datacenter-network-several" if there else "datacenter-network-none"
         except ValueError as exc:
             code = "datacenter-network-bad"
             error = exc
-        if not code and not there:
-            code = "datacenter-network-none"
-        elif len(there) > 1:
-            code = "datacenter-network-several"
         networks[network] = {"used_by": users, "addresses": there}
-        if code:
+        if len(there) != 1:
             words = {"count": len(there), "error": error}
             problems.append(found(code, "node", words=words, network=network, used_by=users, addresses=there))
     return networks, problems
@@ -116,11 +115,7 @@ RECORD = "priv/pve-corosync-datacenter.json"
 
 def leads_to(network: str, addresses: Collection[str]) -> bool:
     """Tell whether a network of datacenter.cfg has one of some addresses."""
-    try:
-        wanted = ipaddress.ip_network(network, strict=False)
-    except ValueError:
-        return False
-    return any(ipaddress.ip_address(address) in wanted for address in addresses)
+    return any(ip.is_in(address, network) for address in addresses)
 
 
 def find_addresses(subnet: str, networks: Iterable[dict[str, str]]) -> dict[str, str]:
@@ -155,11 +150,9 @@ def follow(
     """
     still: dict[str, dict] = {}
     for user in _USERS:
-        lines = [*re.finditer(rf"(?m)^[ \t]*{user}:(.*)$", text)]
-        if not lines:
+        if not (line := find_line(text, user)):
             continue
-        start, end = lines[-1].span(1)
-        value = text[start:end]
+        value = line[1]
         own = replaced.get(user)
         now = parse_value(value)
         if own and now not in (parse_value(REPLACED), parse_value(own["value"])):
@@ -176,7 +169,7 @@ def follow(
         else:
             value = REPLACED
             still[user] = own
-        text = text[:start] + value + text[end:]
+        text = text[: line.start(1)] + value + text[line.end(1) :]
     return text, still
 
 

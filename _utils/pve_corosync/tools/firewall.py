@@ -84,11 +84,8 @@ def parse_sections(data: bytes) -> list[FirewallSection]:
             if noted:
                 before.pop()
             ours = noted or bool(_MARKED.search(line))
-            sections.append(
-                FirewallSection(
-                    header[1].lower(), (header[2] or "").lower(), [f"{line}\n"], ours, _SECTION_NOTE * noted
-                )
-            )
+            kind, name = header[1].lower(), (header[2] or "").lower()
+            sections.append(FirewallSection(kind, name, [f"{line}\n"], ours, _SECTION_NOTE * noted))
         else:
             before.append(f"{line}\n")
     return sections
@@ -122,11 +119,8 @@ def join_sections(sections: list[FirewallSection]) -> bytes:
 
 def _lines(sections: list[FirewallSection], kind: str, name: str | None = None) -> list[str]:
     """Return the lines of all sections of a kind, or of those with this name."""
-    lines = []
-    for section in sections:
-        if section.kind == kind and name in (None, section.name):
-            lines += section.lines
-    return lines
+    chosen = [section for section in sections if section.kind == kind and name in (None, section.name)]
+    return [line for section in chosen for line in section.lines]
 
 
 def put_first(sections: list[FirewallSection], header: str, ours: Iterable[str]) -> None:
@@ -417,10 +411,8 @@ def network(text: Any) -> str:
 
 def parse_entry(line: str) -> ip.Network | None:
     """Return the network of an entry of a set; aliases and exclusions do not count."""
-    try:
-        return ipaddress.ip_network(line.split("#")[0].strip(), strict=False)
-    except ValueError:
-        return None
+    entry = ip.interface(line.split("#")[0].strip())
+    return entry.network if entry else None
 
 
 def is_covered(item: str, have: list[ip.Network]) -> bool:

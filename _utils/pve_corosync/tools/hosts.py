@@ -60,14 +60,12 @@ class _Line:
         """Whether pmxcfs would skip the address."""
         return self.parsed is not None and self.parsed.is_loopback
 
-    def drop(self, keys: set[str]) -> list[str]:
-        """Remove names; returns those that were there, as they are written."""
-        gone = [name for _, name in self.names if name.lower() in keys]
+    def drop(self, keys: set[str]) -> None:
+        """Remove names."""
         first = self.names[0][0] if self.names else ""
         self.names = [(gap, name) for gap, name in self.names if name.lower() not in keys]
         if self.names:
             self.names[0] = (first, self.names[0][1])
-        return gone
 
 
 def _parse_lines(text: str, keys: Iterable[str]) -> list[_Line]:

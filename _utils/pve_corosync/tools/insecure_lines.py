@@ -12,7 +12,6 @@ datacenter.cfg a failover has replaced (``datacenter.RECORD``). Such a row has n
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
@@ -134,11 +133,9 @@ def follow_names(
     rows = {}
     given_up = []
     for key, secure in SECURE.items():
-        lines = [*re.finditer(rf"(?m)^[ \t]*{key}:(.*)$", text)]
-        if not lines:
+        if not (line := datacenter.find_line(text, key)):
             continue
-        start, end = lines[-1].span(1)
-        value = text[start:end]
+        value = line[1]
         present = datacenter.parse_value(value)
         row = secured.get(key)
         if row and present not in map(datacenter.parse_value, (secure, row["value"])):
@@ -157,5 +154,5 @@ def follow_names(
         else:
             value = secure
             rows[key] = row
-        text = text[:start] + value + text[end:]
+        text = text[: line.start(1)] + value + text[line.end(1) :]
     return text, rows, given_up

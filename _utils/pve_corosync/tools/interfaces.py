@@ -6,13 +6,12 @@ Measured with ifupdown2 3.0.0; ``tests/contract/test_ifupdown2.py`` compares the
 
 from __future__ import annotations
 
-import ipaddress
 import json
 import re
 from dataclasses import dataclass, field
 from typing import Any
 
-from pve_corosync.addresses import canonical
+from pve_corosync import addresses as ip
 from pve_corosync.texts import parse_integer, split_lines
 
 #: ``ifquery`` runs in ``/``, because a boot resolves a relative ``source`` from there. The memory limit stops
@@ -105,7 +104,7 @@ def parse_sources(log: str) -> list[str]:
 
 def scan_addresses(text: str) -> list[str]:
     """Return the addresses on the ``address`` lines of an interfaces file, without their prefixes."""
-    return [canonical(host) for host in re.findall(r"(?m)^[ \t]*address[ \t]+([^\s/]+)", text)]
+    return [ip.canonical(host) for host in re.findall(r"(?m)^[ \t]*address[ \t]+([^\s/]+)", text)]
 
 
 def scan_sources(text: str) -> list[str]:
@@ -179,15 +178,13 @@ def _add_addresses(interface: Interface, config: dict[str, list[str]]) -> None:
     netmasks = dict(enumerate(config.get("netmask", ())))
     for index, value in enumerate(config.get("address", ())):
         host, _, prefix = value.partition("/")
-        try:
-            ipaddress.ip_interface(value)
-        except ValueError:
+        if ip.interface(value) is None:
             # Skip a value that is no valid address. A comment after the address is one case, and ifupdown2
             # rejects such a line too.
             continue
-        interface.addresses.append(canonical(host))
+        interface.addresses.append(ip.canonical(host))
         if not prefix and not netmasks.get(index):
-            interface.bare.append(canonical(host))
+            interface.bare.append(ip.canonical(host))
 
 
 def _add_link_settings(interface: Interface, config: dict[str, list[str]]) -> None:

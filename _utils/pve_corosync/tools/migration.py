@@ -11,7 +11,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from pve_corosync.tools.storage import is_shared
+from pve_corosync.tools.storage import index_storages, is_shared
 
 #: ``{kind of guest: its name in the paths of Proxmox VE's API}``
 PATHS = {"vm": "qemu", "ct": "lxc"}
@@ -82,10 +82,7 @@ def list_container_obstacles(
     :param storages: The sections of storage.cfg, such as ``{"zfspool:tank": options}``.
     """
     current, *rest = re.split(r"^\[(.+)\]\s*$", config, flags=re.MULTILINE)
-    by_name = {}
-    for section, options in storages.items():
-        kind, _, name = section.partition(":")
-        by_name[name] = {**options, "type": kind}
+    by_name = index_storages(storages)
     obstacles = [_format_lock(lock) for lock in re.findall(r"^lock:\s*(\S+)", current, re.MULTILINE)]
     for key, volume, is_marked_shared in _list_mounts(current):
         name = volume.partition(":")[0]

@@ -13,7 +13,7 @@ from typing import Annotated, Any
 from pve_corosync import addresses as ip
 from pve_corosync.api.arguments import ArgumentType, parse_name
 from pve_corosync.tools import corosync as corosync_output
-from pve_corosync.tools.corosync import OutputError, matched
+from pve_corosync.tools.corosync import OutputError, matched, reading_json
 
 
 def _node_name(value: Any) -> str:
@@ -88,11 +88,8 @@ def pvecm_status(stdout: str, stderr: str = "", rc: int = 0) -> dict:
         }
     if rest.strip():
         quorum = corosync_output.quorum(rest)
-        return {
-            "state": "quorate" if quorum["quorate"] else "no-quorum",
-            "cluster": cluster,
-            "quorum": quorum,
-        }
+        state = "quorate" if quorum["quorate"] else "no-quorum"
+        return {"state": state, "cluster": cluster, "quorum": quorum}
     return {"state": _why("pvecm status", stderr, rc), "cluster": cluster, "quorum": None}
 
 
@@ -167,7 +164,7 @@ def pmxcfs_members(text: str) -> dict:
         node that is alone, or whose pmxcfs has not reached corosync since its start.
     :raises OutputError: not the JSON that pmxcfs writes.
     """
-    try:
+    with reading_json("/etc/pve/.members", text):
         data = json.loads(text)
         cluster = data.get("cluster")
         return {
@@ -185,8 +182,6 @@ def pmxcfs_members(text: str) -> dict:
                 for name, entry in sorted(data.get("nodelist", {}).items())
             },
         }
-    except (ValueError, KeyError, TypeError, AttributeError) as err:
-        raise OutputError("/etc/pve/.members", text[:80], f"not understood ({err})") from None
 
 
 _JOB = r"([1-9][0-9]{2,8}-\d{1,9})"
@@ -277,7 +272,7 @@ _HA_SERVICE = re.compile(r"service (\S+) \((\S+), (.*)\)\Z")
 _STALE = ("old timestamp", "unable to read", "detected time drift")
 
 
-def ha_status(stdout: str, stderr: str = "", rc: int = 0) -> dict:
+def ha_status(stdout: str) -> dict:
     """Return what ``ha-manager status`` prints, before and after pve-ha-manager 5.1.3.
 
     :returns: ``{"quorate": bool, "master": {"node", "status", "time"} | None, "fencing": "armed" |
@@ -287,11 +282,8 @@ def ha_status(stdout: str, stderr: str = "", rc: int = 0) -> dict:
         ``armed``: some node may hold a watchdog. It is True as well where the text cannot exclude it (a
         stale or unreadable LRM status); ``certain`` is False then. What settles it on a node is
         /run/watchdog-mux.active.
-    :raises OutputError: a line that does not fit, or the call failed (only pmxcfs being down was seen to do
-        that).
+    :raises OutputError: a line that does not fit.
     """
-    if rc:
-        raise _failed("ha-manager status", stderr, rc)
     status: dict[str, Any] = {
         "quorate": None,
         "master": None,
@@ -300,8 +292,7 @@ def ha_status(stdout: str, stderr: str = "", rc: int = 0) -> dict:
         "lrms": {},
         "services": {},
     }
-    for line in stdout.split("\n"):
-        line = line.rstrip()
+    for line in map(str.rstrip, stdout.split("\n")):
         if line == "full cluster state:":
             break
         if line:

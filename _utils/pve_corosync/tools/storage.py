@@ -252,10 +252,15 @@ def _index_mounts(mounts: str) -> dict[str, str]:
 
 def _read_storages(text: str) -> dict[str, dict[str, str]]:
     """Return ``{name: properties}``, with ``type`` among them."""
+    return index_storages(parse_sections(decode_utf8(text)))
+
+
+def index_storages(sections: Mapping[str, Mapping[str, str]]) -> dict[str, dict[str, str]]:
+    """Return ``{name: properties}``, with ``type`` among them, from ``{"type:name": properties}``."""
     storages = {}
-    for header, properties in parse_sections(decode_utf8(text)).items():
+    for header, properties in sections.items():
         kind, _, name = header.partition(":")
-        storages[name] = properties | {"type": kind}
+        storages[name] = {**properties, "type": kind}
     return storages
 
 

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Iterable
 
 from pve_corosync.addresses import canonical, family
-from pve_corosync.texts import split_lines
+from pve_corosync.texts import parse_integer, split_lines
 from pve_corosync.tools.corosync import ip_rows
 
 #: the state of a connection in ``/proc/net/tcp`` (include/net/tcp_states.h).
@@ -177,10 +177,10 @@ def show(text: str) -> dict[str, dict]:
             "is_disabled": values.get("UnitFileState") in ("disabled", "masked"),
             "state": state,
             "sub": values.get("SubState", ""),
-            "pid": _number(values.get("MainPID")),
+            "pid": parse_integer(values.get("MainPID")) or 0,
             "can_reload": values.get("CanReload") == "yes",
             "result": values.get("Result", ""),
-            "since": _number(values.get("ActiveEnterTimestampMonotonic")),
+            "since": parse_integer(values.get("ActiveEnterTimestampMonotonic")) or 0,
         }
     return units
 
@@ -219,10 +219,6 @@ def parse_pressure(text: str) -> float | None:
     """Return the percentage of the last 10 s in which some task waited, from a file in ``/proc/pressure``."""
     match = re.match(r"some avg10=(\d+\.\d+)", text)
     return float(match[1]) if match else None
-
-
-def _number(text: str | None) -> int:
-    return int(text) if text and text.isdigit() else 0
 
 
 def find_port_owner(text: str, address: str, port: int) -> str:

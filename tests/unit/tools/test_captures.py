@@ -100,10 +100,11 @@ def test_pvesr_status(rc, out, err):
 @pytest.mark.parametrize("rc, out, err", of("ha-manager status( --verbose)?"))
 def test_ha_status(rc, out, err):
     if rc:
-        with pytest.raises(corosync.OutputError, match="Connection refused"):
-            pve.ha_status(out, err, rc)
+        assert "Connection refused" in err  # the module raises that before it parses
+        with pytest.raises(corosync.OutputError):
+            pve.ha_status(out)
         return
-    seen = pve.ha_status(out, err, rc)
+    seen = pve.ha_status(out)
     assert seen["quorate"] == out.startswith("quorum OK\n")
     assert seen["fencing"] == ("armed" if "fencing armed" in out else "standby")
     assert list(seen["lrms"]) == re.findall(r"^lrm (\S+)", out, re.MULTILINE)
