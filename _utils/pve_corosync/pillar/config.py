@@ -71,8 +71,7 @@ class ClusterConfig:
 
         :raises reader.LayoutError: unknown layout.
         """
-        name = self.default_layout if name is None else name
-        name = str(name)
+        name = self.default_layout if name is None else str(name)
         if self.layouts.has(name):
             return self.layouts[name]
         allowed = sorted(self.layouts)
@@ -182,10 +181,8 @@ def _build_config(
 
 def _build_base_totem(values: dict[str, Any]) -> dict[str, str | None]:
     """Return the cluster's totem settings, with None for each key that only layouts set."""
-    unset: dict[str, str | None] = dict.fromkeys(values["totem"])
-    for row in values["layouts"].values():
-        unset |= dict.fromkeys(row["totem"])
-    return unset | values["totem"]
+    keys = [key for row in (values, *values["layouts"].values()) for key in row["totem"]]
+    return {key: values["totem"].get(key) for key in keys}
 
 
 def _resolve_layout(shared: Layout, row: dict[str, Any], default: dict[str, Any]) -> Layout:
@@ -200,9 +197,7 @@ def _resolve_layout(shared: Layout, row: dict[str, Any], default: dict[str, Any]
         number: Link(link["network"], networks[link["network"]], link["options"], bool(link.get("optional")))
         for number, link in sorted(row["links"].items())
     }
-    abandoned: list[str] = []
-    for network in _list_abandoned_networks(row, default):
-        abandoned += networks[network].values()
+    abandoned = [at for name in _list_abandoned_networks(row, default) for at in networks[name].values()]
     return replace(
         shared,
         name=row["name"],

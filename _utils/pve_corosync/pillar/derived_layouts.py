@@ -162,10 +162,7 @@ def list_names(base: Layout, like: str = "") -> list[str]:
     """
     avoided = parse_name(like, base.networks)[0]
     failures = [avoided] if avoided else [[network] for network in sorted(base.networks)]
-    names = []
-    for failure in failures:
-        names += [layout.name for layout in derive_layouts(base, failure)]
-    return names
+    return [layout.name for failure in failures for layout in derive_layouts(base, failure)]
 
 
 def _derive(base: Layout, avoided: list[str], via: str) -> Layout:

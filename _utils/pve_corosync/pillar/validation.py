@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import difflib
-import ipaddress
 import re
 import shlex
-from collections.abc import Callable
-from typing import Any, ClassVar
+from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import corosync_timers, timespec
@@ -157,7 +155,7 @@ class Reading:
                 self.add(code, f"{place}:{key}", key, ", ".join(known), case, words, key=str(key))
 
     def section(self, given: dict, place: str, section: str, good: dict[str, Any]) -> dict[str, Any]:
-        """Read the keys of a section in the order of the table.
+        """Read the keys of a section in the order of the table, each by the method ``_KIND`` of its kind.
 
         :param good: takes the values; what it holds already counts for a key that is not given.
         """
@@ -165,7 +163,8 @@ class Reading:
         self.known_keys(given, place, keys, "option-unknown" if section == LINK else "pillar-unknown-key")
         for name, key in keys.items():
             if name in given or key.default == "needed":
-                good[name] = self.KINDS[key.kind](self, given.get(name), f"{place}:{name}", key)
+                read_kind = getattr(self, f"_{key.kind}")
+                good[name] = read_kind(given.get(name), f"{place}:{name}", key)
             elif key.kind in ("number", "choice"):
                 good[name] = key.value
         return good
@@ -393,8 +392,6 @@ class Reading:
             self.section(link, place, LINK, good)
             options = {name: good.pop(name) for name in link_options.OPTIONS if name in good}
             good["options"] = link_options.to_conf(self._good_options(options, place))
-            if not good.get("optional"):
-                good.pop("optional", None)
         return good
 
     def _good_options(self, options: dict[str, Any], place: str) -> dict[str, Any]:
@@ -483,16 +480,12 @@ class Reading:
             return []
         good = []
         for number, item in enumerate(given):
-            case = "address"
-            try:
-                network = ipaddress.ip_network(item if isinstance(item, str) else repr(item), strict=False)
-                if network.prefixlen:
-                    good.append(ip.written(network))
-                    continue
-                case = "everything"
-            except ValueError:
-                pass
-            self.add(key.code, f"{place}:{number}", item, allowed, case, value=str(item))
+            entry = ip.interface(item if isinstance(item, str) else repr(item))
+            if entry and entry.network.prefixlen:
+                good.append(ip.written(entry.network))
+            else:
+                case = "everything" if entry else "address"
+                self.add(key.code, f"{place}:{number}", item, allowed, case, value=str(item))
         return good
 
     def _watch(self, given: Any, place: str, _key: Key) -> dict[str, Any] | None:
@@ -516,28 +509,3 @@ class Reading:
                     words = {"node": name}
                     self.add("device-value", f"{place}:{what}", good[what], allowed, "on-node", words)
         return good
-
-    #: who reads each kind of ``pillar.keys``: ``(reading, value, place, key)``.
-    KINDS: ClassVar[dict[str, Callable[..., Any]]] = {
-        "number": _number,
-        "mtu": _mtu,
-        "choice": _choice,
-        "flag": _flag,
-        "option": _option,
-        "layout": _layout,
-        "node": _node,
-        "network": _network,
-        "address": _address,
-        "cluster_name": _cluster_name,
-        "nodes": _nodes,
-        "minion": _minion,
-        "addresses": _addresses,
-        "layouts": _layouts,
-        "links": _links,
-        "skip": _skip,
-        "fast_ping": _fast_ping,
-        "firewall": _firewall,
-        "management": _management,
-        "watch": _watch,
-        "device": _device,
-    }
