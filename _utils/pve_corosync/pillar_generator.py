@@ -137,10 +137,8 @@ def adopt(
         *_down(nominal),
         *notes,
     ]
-    head = []
     with wrapping.limit_width(100):
-        for text in texts:
-            head += [f"# {line}" for line in wrapping.wrap_text(escape_jinja(text))]
+        head = [f"# {line}" for text in texts for line in wrapping.wrap_text(escape_jinja(text))]
     added.findings += check_preferred_link(load_config(exported), goal)
     return GeneratedPillar(exported, head, added.findings + damage, {} if protect else protection.keys)
 
@@ -233,11 +231,10 @@ def _add_failover(exported: dict, nominal: Cluster) -> str:
     carrier = next((name for name in of_links if name in apart and name not in down), spares[0])
     has_names = active["primary"] == first
     is_redundant = carrier in of_links and not has_names and not find_usage(nominal)[first].has_movable_users
-    order: list[dict] = [{"network": carrier}, {"network": first}]
-    order += [{"network": name} for name in of_links if name not in (first, carrier)]
-    for link in order:
-        options = of_links.get(link["network"], {})
-        link |= {key: value for key, value in options.items() if key not in OF_A_NUMBER}
+    order = []
+    for name in dict.fromkeys([carrier, first, *of_links]):
+        options = {key: value for key, value in of_links.get(name, {}).items() if key not in OF_A_NUMBER}
+        order.append({"network": name} | options)
     second = spares[0] if has_names else carrier
     primary = second if has_names else active["primary"]  # names stay on a healthy network
     exported["layouts"][FAILOVER] = {"links": dict(enumerate(order)), "primary": primary}
@@ -428,10 +425,8 @@ class _Export:
 
     def rank_runtime(self, node: Node) -> tuple[int, int]:
         """Of two daemons with one version, the one counts whose addresses the nodes really have."""
-        present = 0
-        for link in node.running.values():
-            present += sum(address in self.world.node(name).own for name, address in link.items())
-        return node.version, present
+        ends = [end for link in node.running.values() for end in link.items()]
+        return node.version, sum(address in self.world.node(name).own for name, address in ends)
 
     def viewers(self, name: str) -> list[Node]:
         """All nodes that answer: what one says of itself counts before what others know of it."""
@@ -480,13 +475,10 @@ class _Export:
             if self.is_idle_twin(addresses):
                 continue
             network = self.named(addresses, self.free_name(addresses))
-            self.notes += [
-                format_message(
-                    "note-addresses", network=network, node=node, address=usable[0], others=usable[1:]
-                )
-                for node, usable in by_node.items()
-                if usable[1:]
-            ]
+            for node, (address, *others) in by_node.items():
+                if others:
+                    words = {"network": network, "node": node, "address": address, "others": others}
+                    self.notes.append(format_message("note-addresses", **words))
 
     def is_idle_twin(self, addresses: dict[str, str]) -> bool:
         """Return whether these are unused IPv6 addresses on the interfaces of a network that was found."""
@@ -528,11 +520,8 @@ class _Export:
             # a failover address has a prefix of its own: it comes last
             own = sorted(node.own.items(), key=lambda item: item[1][1].endswith(f"/{HOST_PREFIX[family]}"))
             for address, (card, row) in own:
-                if (
-                    ip.family(address) != family
-                    or ip.unusable(address)
-                    or card in (*node.portless, *node.in_vrf)
-                ):
+                is_isolated = card in (*node.portless, *node.in_vrf)
+                if ip.family(address) != family or ip.unusable(address) or is_isolated:
                     continue
                 subnets.setdefault(ip.network(row), {}).setdefault(name, []).append(address)
                 for subnet in sorted(subnet for subnet in configured if ip.is_in(address, subnet)):

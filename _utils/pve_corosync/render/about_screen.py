@@ -51,12 +51,8 @@ def _format_folders(report: Report) -> Block:
         "states": report.get("states"),
         "code": report.get("code"),
     }
-    lines = ["Files"]
-    for name, path in folders.items():
-        if path:
-            # The path is not wrapped, so that users can copy it.
-            lines.append(f"  {name}".ljust(INDENT) + path)
-    return lines
+    # The paths are not wrapped, so that users can copy them.
+    return ["Files", *(f"  {name}".ljust(INDENT) + path for name, path in folders.items() if path)]
 
 
 def _format_row(title: str, text: str) -> Block:

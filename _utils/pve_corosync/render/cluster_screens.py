@@ -130,10 +130,8 @@ def format_plan(report: Report) -> list[Block]:
 
 def _format_later_phases(report: Report) -> Block:
     """Render a dry run's forecast of the phases after the link change, such as moving the node names."""
-    lines = []
-    for phase, text in (report.get("changes", {}).get("later") or {}).items():
-        lines += wrap_text(f"then {phase}: {text}")
-    return lines
+    later = report.get("changes", {}).get("later") or {}
+    return [line for phase, text in later.items() for line in wrap_text(f"then {phase}: {text}")]
 
 
 def format_apply(report: Report) -> list[Block]:

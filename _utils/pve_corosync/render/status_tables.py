@@ -22,9 +22,7 @@ def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]
     """
     if not state:
         return []
-    versions = set()
-    for row in state:
-        versions |= {row["runtime"], row["local"], row["cluster_file"]} - {None}
+    versions = {row[key] for row in state for key in ("runtime", "local", "cluster_file")} - {None}
     reloads = {row["reload"] for row in state} - {None, 1}
     names = [*next(iter((networks or {}).values()), {})]
     rows = []
@@ -89,10 +87,7 @@ def format_matrix_table(matrix: dict | None) -> list[str]:
         return []
     if not any(matrix.values()):
         return ["no node reports its links"]
-    names = set(matrix)
-    for peer_links in filter(None, matrix.values()):
-        names.update(peer_links)
-    peers = sorted(names)
+    peers = sorted(set(matrix).union(*filter(None, matrix.values())))
     rows = [
         [name, *("." if name == peer else _format_links(row, peer) for peer in peers)]
         for name, row in matrix.items()
