@@ -82,10 +82,8 @@ def list_members(view: NetworkView, faults: dict[str, list[Pair]]) -> list[str]:
 
     An absent member is still connected to Corosync, but does not answer Salt or is skipped.
     """
-    affected: set[str] = set()
-    for pairs in faults.values():
-        affected.update(*pairs)
-    return sorted(affected.intersection(view.topology.unseen_members))
+    pairs = [*itertools.chain(*faults.values())]
+    return [name for name in view.topology.unseen_members if any(name in pair for pair in pairs)]
 
 
 def check_network(view: NetworkView, network: str, node: str, absent: str) -> bool | None:

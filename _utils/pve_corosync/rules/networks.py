@@ -109,15 +109,7 @@ def check_measurements(cluster: Cluster) -> Iterator[Finding]:
     if not any(node.filtered for node in cluster.answered.values()):
         return
     view = reach.view_networks(cluster)
-
-    def is_unmeasured(network: str, pair: Pair) -> bool:
-        ends = view.get_ends(network, pair)
-        return quality.is_filtered(cluster, ends) and not quality.list_bursts(cluster, ends)
-
-    networks = [
-        name for name, pairs in view.pairs.items() if any(is_unmeasured(name, pair) for pair in pairs)
-    ]
-    if networks := [name for name in networks if name not in view.cut]:
+    if networks := [name for name in view.pairs if name in view.filtered and name not in view.cut]:
         yield found("network-unmeasured", networks=networks, ports=[PORTS[0], PORTS[-1]])
 
 

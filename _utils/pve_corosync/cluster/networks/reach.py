@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import enum
 import itertools
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cached_property, lru_cache
 from typing import Any
 
@@ -93,9 +93,8 @@ class NetworkView:
     def is_up(self, network: str, nodes: Collection[str] | None = None) -> bool:
         return self.state(network, nodes) is NetworkState.UP
 
-    def is_down(self, network: str, nodes: Collection[str] | None = None) -> bool:
-        """Return whether a network is in :attr:`down` between any two of the nodes."""
-        return any(nodes is None or {*pair} <= {*nodes} for pair in self.down.get(network, ()))
+    def is_down(self, network: str) -> bool:
+        return network in self.down
 
     def are_apart(self, one: str, two: str) -> bool:
         """Return whether every network that two nodes share is down between them."""
@@ -149,12 +148,12 @@ class NetworkView:
     @cached_property
     def cut(self) -> dict[str, list[Pair]]:
         """``{network: pairs of nodes between which it is down}``, whether the network is in use or not."""
-        return self._select_pairs(NetworkState.DOWN)
+        return select_pairs(self.pairs, lambda name, pair: self.pairs[name][pair] is NetworkState.DOWN)
 
     @cached_property
     def unstable(self) -> dict[str, list[Pair]]:
         """``{network: pairs of nodes between which it is unstable}``, whether it is in use or not."""
-        return self._select_pairs(NetworkState.UNSTABLE)
+        return select_pairs(self.pairs, lambda name, pair: self.pairs[name][pair] is NetworkState.UNSTABLE)
 
     @cached_property
     def slow(self) -> dict[str, list[Pair]]:
@@ -165,11 +164,7 @@ class NetworkView:
     def disturbing(self) -> dict[str, list[Pair]]:
         """The part of :attr:`unstable` that stalls writes and reloads, because Corosync sends on it."""
         in_use = list_disturbing_paths(self.cluster)
-        preferred = {
-            name: [pair for pair in pairs if self.get_ends(name, pair) in in_use]
-            for name, pairs in self.unstable.items()
-        }
-        return {name: pairs for name, pairs in preferred.items() if pairs}
+        return select_pairs(self.unstable, lambda name, pair: self.get_ends(name, pair) in in_use)
 
     @property
     def is_outage(self) -> bool:
@@ -314,7 +309,7 @@ class NetworkView:
 
     def get_ends(self, network: str, pair: Pair) -> dict[str, str]:
         """Return ``{node: address}`` of two nodes on a network."""
-        return _get_ends(self.usage[network], pair)
+        return {node: self.usage[network].addresses[node] for node in pair}
 
     def select_cut(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
         """Return ``{network: pairs}`` of the down links that show a network to be cut.
@@ -323,24 +318,13 @@ class NetworkView:
         is about to reconnect (:attr:`excused`).
 
         :param by_link: ``{network: pairs whose link is down}``, from ``Topology.dead``. A network that the
-            pillar lacks gets its subnet as its name (:meth:`rename`).
+            pillar lacks gets its subnet as its name.
         """
-        cut = {
-            name: [
-                pair
-                for pair in pairs
-                if pair not in self.unstable.get(name, ()) and (name, pair) not in self.excused
-            ]
-            for name, pairs in self.rename(by_link).items()
-        }
-        return {name: pairs for name, pairs in cut.items() if pairs}
 
-    def _select_pairs(self, wanted: NetworkState) -> dict[str, list[Pair]]:
-        selected = {
-            name: [pair for pair, state in pairs.items() if state is wanted]
-            for name, pairs in self.pairs.items()
-        }
-        return {name: pairs for name, pairs in selected.items() if pairs}
+        def is_cut(network: str, pair: Pair) -> bool:
+            return pair not in self.unstable.get(network, ()) and (network, pair) not in self.excused
+
+        return select_pairs({self._subnets.get(name, name): pairs for name, pairs in by_link.items()}, is_cut)
 
     def _is_better(self, other: str, network: str) -> bool:
         """Return whether it is worth leaving the unstable ``network`` for the network ``other``.
@@ -389,34 +373,25 @@ class NetworkView:
 
         Such a network may still work for a Corosync link, but not for the node names, which need SSH.
         """
-        return {
-            name
-            for name, pairs in self.pairs.items()
-            for pair, state in pairs.items()
-            if state is not NetworkState.UP
-            and paths.is_unanswered(self.cluster, _get_ends(self.usage[name], pair))
-        }
+
+        def is_unanswered(network: str, pair: Pair) -> bool:
+            is_up = self.pairs[network][pair] is NetworkState.UP
+            return not is_up and paths.is_unanswered(self.cluster, self.get_ends(network, pair))
+
+        return set(select_pairs(self.pairs, is_unanswered))
 
     @cached_property
     def filtered(self) -> set[str]:
         """The networks on which two nodes got no reply in a UDP exchange, and have no usable ICMP echoes."""
-        filtered = set()
-        for name, pairs in self.pairs.items():
-            for ends in (self.get_ends(name, pair) for pair in pairs):
-                if is_filtered(self.cluster, ends) and not list_bursts(self.cluster, ends):
-                    filtered.add(name)
-        return filtered
 
-    def rename(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
-        """Return ``{network: pairs}`` with each network that the pillar lacks renamed to its subnet.
+        def is_unmeasured(network: str, pair: Pair) -> bool:
+            ends = self.get_ends(network, pair)
+            return is_filtered(self.cluster, ends) and not list_bursts(self.cluster, ends)
 
-        :param by_link: ``{network: pairs of nodes whose link is down}``, as ``Topology.dead`` finds it from
-            the running links.
-        """
-        return {self._subnets.get(name, name): pairs for name, pairs in by_link.items()}
+        return set(select_pairs(self.pairs, is_unmeasured))
 
     def list_links(self) -> list[tuple[str, Pair, int]]:
-        """Return ``(network, pair, link number)`` of each running link, with the names of :meth:`rename`."""
+        """Return ``(network, pair, link number)`` of each running link, named as in :meth:`select_cut`."""
         return [(self._subnets.get(name, name), pair, n) for name, pair, n in self.topology.networks()]
 
     def _list_pairs(self, usage: Usage) -> list[Pair]:
@@ -441,7 +416,7 @@ class NetworkView:
         excused = set()
         for name, usage in self.usage.items():
             for pair in self._list_pairs(usage):
-                ends = _get_ends(usage, pair)
+                ends = self.get_ends(name, pair)
                 # A pause of Corosync can explain a down link only if the pair has a link on this network. One
                 # node's report of that link is enough, because a paused daemon reports no links.
                 links = (row for node in pair for row in self.cluster.node(node).running.values())
@@ -451,7 +426,7 @@ class NetworkView:
         return excused
 
     def _judge_pair(self, usage: Usage, pair: Pair) -> NetworkState:
-        ends = _get_ends(usage, pair)
+        ends = self.get_ends(usage.network, pair)
         if (measured := measure_path(self.cluster, ends)) and measured.is_unstable:
             return NetworkState.UNSTABLE
         is_up = (usage.network, pair) in self.counting or self.linked[usage.network].get(pair)
@@ -469,15 +444,19 @@ class NetworkView:
         # counts as down for this pair if other pairs of nodes reach each other there, because then no
         # firewall explains the silence.
         if usage.ceph and not needs_ssh:
-            others = (_get_ends(usage, other) for other in self._list_pairs(usage))
+            others = (self.get_ends(usage.network, other) for other in self._list_pairs(usage))
             needs_ssh = any(paths.check_path(self.cluster, row) for row in others)
         if needs_ssh and paths.is_unanswered(self.cluster, ends):
             return NetworkState.DOWN
         return NetworkState.UNKNOWN
 
 
-def _get_ends(usage: Usage, pair: Pair) -> dict[str, str]:
-    return {node: usage.addresses[node] for node in pair}
+def select_pairs(
+    by_network: Mapping[str, Iterable[Pair]], is_wanted: Callable[[str, Pair], bool]
+) -> dict[str, list[Pair]]:
+    """Return ``{network: pairs}`` of the wanted pairs of nodes, without the networks that have none."""
+    selected = {name: [pair for pair in pairs if is_wanted(name, pair)] for name, pairs in by_network.items()}
+    return {name: pairs for name, pairs in selected.items() if pairs}
 
 
 @lru_cache(maxsize=4)
@@ -504,29 +483,18 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
     unwatched = [name for name, pairs in view.pairs.items() if pairs.keys() - view.linked[name].keys()]
     # Only pings from the other nodes show which networks reach an absent member.
     absent = view.topology.list_absent_members()
-    doubtful = []
-    for name, down_pairs in view.topology.dead(absent).items():
-        if any(one in absent or two in absent for one, two in down_pairs):
-            doubtful.append(name)
+    doubtful = [*select_pairs(view.topology.dead(absent), lambda _name, pair: bool({*pair} & {*absent}))]
     doubtful += [name for name, usage in view.usage.items() if absent and not usage.links]
     unwatched += [name for name in view.usage if name in doubtful and name not in unwatched]
     if networks is None:
         is_well = view.topology.whole and not view.failed
-        needed = {
-            *view.left,
-            cluster.layout.primary,
-            *(link.network for link in cluster.layout.links.values()),
-        }
+        needed = cluster.layout.used_networks.union(view.left)
         is_relevant = any(view.usage[name].is_used or name in needed for name in unwatched)
         unwatched += [name for name in view.unheard if name not in unwatched]
         networks = unwatched if is_relevant or not is_well else ()
     nodes = {*cluster.members, *absent}
-    targets = []
-    for name in unwatched:
-        if name in networks:
-            addresses = view.usage[name].addresses
-            targets.append({node: address for node, address in addresses.items() if node in nodes})
-    return targets
+    targets = [view.usage[name].addresses for name in unwatched if name in networks]
+    return [{node: address for node, address in row.items() if node in nodes} for row in targets]
 
 
 def record_pings(cluster: Cluster, answers: Mapping[str, Any]) -> Cluster:
