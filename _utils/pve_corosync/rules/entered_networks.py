@@ -122,11 +122,10 @@ def list_sources(view: NetworkView) -> list[str]:
     These are the networks of the node names, and those that have migration or replication and that the target
     layout leaves.
     """
-    abandoned = set(view.cluster.layout.abandoned_addresses)
     return [
         name
         for name, usage in view.usage.items()
-        if usage.names or (usage.has_movable_users and not abandoned.isdisjoint(usage.addresses.values()))
+        if usage.names or (usage.has_movable_users and usage.is_left_by(view.cluster.layout))
     ]
 
 

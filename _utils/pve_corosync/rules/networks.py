@@ -302,7 +302,7 @@ def _is_entered(view: reach.NetworkView, network: str) -> bool:
     usage = view.usage[network]
     if network in find_entered(view):
         return True
-    if not set(layout.abandoned_addresses).isdisjoint(usage.addresses.values()):
+    if usage.is_left_by(layout):
         return False
     links = view.cluster.links
     if layout.preferred.network == network and not _carries_traffic(view, network):

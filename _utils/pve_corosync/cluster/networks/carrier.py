@@ -27,10 +27,8 @@ def is_cut_off(node: Node, carrier: Mapping[str, str]) -> bool:
     :param node: The local node, with its links and the results of its bursts and pings.
     :param carrier: ``{node: address}`` of the network on which Corosync sends during the step.
     """
-    lost = [
-        carrier[peer] for peer, links in node.links.items() if peer in carrier and not any(links.values())
-    ]
-    return any(address not in node.bursts and not node.pings.get(address) for address in lost)
+    lost = [peer for peer, links in node.links.items() if peer in carrier and not any(links.values())]
+    return not all(node.has_reply_from(carrier[peer]) for peer in lost)
 
 
 def has_failed(samples: Sequence[Sample], carrier: Mapping[str, str]) -> bool:

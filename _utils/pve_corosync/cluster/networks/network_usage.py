@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.tools import datacenter
 
 
@@ -64,6 +65,10 @@ class Usage:
     @property
     def is_used(self) -> bool:
         return bool(self.links) or self.has_movable_users or self.has_fixed_users
+
+    def is_left_by(self, layout: Layout) -> bool:
+        """Return whether a layout abandons the network."""
+        return not set(layout.abandoned_addresses).isdisjoint(self.addresses.values())
 
 
 def find_usage(cluster: Cluster) -> dict[str, Usage]:

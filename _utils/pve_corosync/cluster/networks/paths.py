@@ -58,11 +58,7 @@ def measure_round_trip(cluster: Cluster, addresses: Mapping[str, str]) -> float:
 
 def is_confirmed(cluster: Cluster, ends: Mapping[str, str]) -> bool:
     """Return whether each of two nodes has received an answer to a ping or test packet from the other."""
-    for name, peer in itertools.permutations(ends):
-        node = cluster.node(name)
-        if not node.pings.get(ends[peer]) and ends[peer] not in node.bursts:
-            return False
-    return True
+    return all(cluster.node(name).has_reply_from(ends[peer]) for name, peer in itertools.permutations(ends))
 
 
 def _has_no_route(cluster: Cluster, ends: Mapping[str, str], name: str, peer: str) -> bool:

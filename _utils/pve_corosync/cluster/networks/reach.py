@@ -52,16 +52,12 @@ class NetworkView:
         self.topology = topology
         self.cluster = topology.cluster
         self.usage = find_usage(self.cluster)
-        abandoned = set(self.cluster.layout.abandoned_addresses)
+        layout = self.cluster.layout
         regained = list_regained_networks(self.cluster)
-        self._avoided = {*self.cluster.layout.avoids, *regained}
+        self._avoided = {*layout.avoids, *regained}
         #: the networks that the cluster's ``layout`` leaves, and those that the last run left and on which
         #: that layout relies again, as in a failback.
-        self.left = [
-            name
-            for name, usage in self.usage.items()
-            if name in regained or abandoned.intersection(usage.addresses.values())
-        ]
+        self.left = [name for name, row in self.usage.items() if name in regained or row.is_left_by(layout)]
         self._subnets: dict[str, str] = {}
         #: ``{network: {pair of nodes: whether their link is connected}}``, for the pairs with a link there.
         self.linked = self._read_links()
