@@ -81,26 +81,12 @@ def make_outcome(node: str, number: int, act: str, phase: str, txn: str | None =
     :param txn: The ID of the run, if the node executes the step itself. None for an outcome that is derived
         from the node's facts.
     """
-    outcome: StepOutcome = {
-        "node": node,
-        "txn": txn or "",
-        "number": number,
-        "act": act,
-        "phase": phase,
-        "ok": False,
-        "error": "",
-        "seen": {},
-        "missing": [],
-        "notes": [],
-        "backups": [],
-        "log": [],
-        "started": 0.0,
-        "seconds": {},
-        "without_quorum_s": 0.0,
-    }
-    if txn is None:
-        del outcome["txn"], outcome["started"], outcome["without_quorum_s"]
-        del outcome["notes"], outcome["backups"], outcome["log"]
+    outcome = StepOutcome(
+        node=node, number=number, act=act, phase=phase, ok=False, error="", seen={}, missing=[], seconds={}
+    )
+    if txn is not None:
+        outcome |= {"txn": txn, "started": 0.0, "without_quorum_s": 0.0}
+        outcome |= {"notes": [], "backups": [], "log": []}
     return outcome
 
 
