@@ -33,6 +33,15 @@ def as_cluster(observed, layout=None, **how):
     return cluster.toward(as_layout(layout), **how) if layout else cluster
 
 
+def as_observed(cluster):
+    """The reverse of ``as_cluster``; with ``refusals`` where there are some."""
+    data = {"nodes": {name: node.facts for name, node in cluster.answered.items()}}
+    data["silent"] = [*cluster.without_facts]
+    if cluster.refusals:
+        data["refusals"] = {name: error.text for name, error in cluster.refusals.items()}
+    return data
+
+
 def as_layout(data):
     """A layout of plain data, as tests change it."""
     if isinstance(data, Layout):

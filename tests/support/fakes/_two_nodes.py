@@ -11,6 +11,7 @@ from pve_corosync.masterless.backend import Sight
 from pve_corosync.masterless.minion import LocalMinion
 
 from lab.patience import patient
+from tests.support.builders.clusters import as_observed
 from tests.support.fakes._corosync_world import PUBLIC, VRACK, Node, conf
 from tests.support.fakes._pve_world import put
 from tests.support.salt_loaders import build_minion_opts, load_minion, load_state_functions, load_state_run
@@ -136,7 +137,7 @@ class Pair:
         def gather():
             minion = LocalMinion(functions, opts, opts["grains"], opts["pillar"])
             sight = Sight(minion.build_request(minion.load_pillar()[0], "pve1"), functions)
-            return sight.gather(functions["corosync.facts"]())[0].to_dict() | {"why": sight.peers.why}
+            return as_observed(sight.gather(functions["corosync.facts"]())[0]) | {"why": sight.peers.why}
 
         return functions.run(gather)
 

@@ -7,7 +7,7 @@ from pve_corosync.members.qdevice import device as set_up
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 
-from tests.support.builders.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster, as_observed
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import SimulatedCluster, pillar
 
@@ -39,7 +39,7 @@ class Cluster(SimulatedCluster):
         return conf.parse(self.sim.daemons[name].local).get("quorum.device.net.host")
 
     def gather(self):
-        observed, findings = super().gather()[0].to_dict(), []
+        observed, findings = as_observed(super().gather()[0]), []
         for name, row in observed["nodes"].items():
             if not self.nodes[name]["active"]:
                 row["quorum"]["qdevice_votes"] = None

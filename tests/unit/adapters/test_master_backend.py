@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from tests.support.builders.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster, as_observed
 
 pytest.importorskip("salt")
 
@@ -98,14 +98,16 @@ def test_only_the_lock_of_a_running_process_is_reported(tmp_path):
     one = site(tmp_path)
     facts = {"nodes": {"pve1": {"busy": {"txn": "7"}}, "pve2": {"busy": {"txn": "of another master"}}}}
     one.gather = lambda quick: (as_cluster(facts), [])
-    assert cluster_store.is_idle(one.folder) and one.gather_unlocked()[0].to_dict() == facts | {"silent": []}
+    assert cluster_store.is_idle(one.folder) and as_observed(one.gather_unlocked()[0]) == facts | {
+        "silent": []
+    }
     with one.lock():
         pathlib.Path(one.folder, "7.jsonl").touch()
         assert not cluster_store.is_idle(one.folder) and not one.gather_unlocked()[1]
     assert cluster_store.is_idle(one.folder)
     observed, (row,) = one.gather_unlocked()
     assert (row["code"], row["severity"]) == ("run-dead", "info") and row["data"] == {"txn": "7"}
-    assert [row["busy"] for row in observed.to_dict()["nodes"].values()] == [
+    assert [row["busy"] for row in as_observed(observed)["nodes"].values()] == [
         None,
         {"txn": "of another master"},
     ]

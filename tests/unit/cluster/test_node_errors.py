@@ -6,6 +6,8 @@ from pve_corosync.cluster.responses import decode_cluster, decode_error
 from pve_corosync.node import upgrade
 from pve_corosync.tools.salt_errors import UPGRADE_ERROR
 
+from tests.support.builders.clusters import as_observed
+
 LOAD_FAILED = "'corosync' __virtual__ returned False: "
 
 
@@ -25,7 +27,7 @@ def test_an_error_has_its_code(event, code, presence):
     cluster, (finding,) = decode_cluster({"pve1": "pve1"}, {"pve1": event})
     assert cluster.refusals["pve1"] == NodeError(finding["data"]["error"], code)
     assert cluster.presence("pve1") is presence
-    assert cluster.to_dict()["refusals"] == {"pve1": finding["data"]["error"]}
+    assert as_observed(cluster)["refusals"] == {"pve1": finding["data"]["error"]}
 
 
 def test_a_good_answer_has_no_error():

@@ -17,7 +17,7 @@ from pve_corosync.rules import all_rules
 from pve_corosync.verification import quorum_history
 from pve_corosync.verification.ha_release import check_ha_released, find_pending_undo
 
-from tests.support.builders.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster, as_observed
 from tests.support.builders.node_answers import ENTRY, TWO, VALUES, changed, places, world
 from tests.support.simulator import simulation
 
@@ -42,7 +42,7 @@ def look(nodes):
     choose_writer(MINIONS, cluster)
     drop_dead_locks(cluster, ())
     check_ha_released(LAYOUTS["degraded"], cluster)
-    observed = cluster.to_dict()
+    observed = as_observed(cluster)
     apart = copy.deepcopy(observed)
     for number, facts in enumerate(apart["nodes"].values(), 1):  # each of them is quorate alone
         facts["quorum"] = facts.get("quorum") and facts["quorum"] | {"quorate": True, "members": [number]}

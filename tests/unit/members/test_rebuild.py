@@ -12,7 +12,7 @@ from pve_corosync.pillar.layout import Member
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.run import Displaced
 
-from tests.support.builders.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster, as_observed
 from tests.support.simulator.joining_cluster import CLUSTERS, VOTES, Cut, Joining, rebuild
 from tests.support.simulator.simulated_cluster import pillar
 from tests.support.simulator.simulation import address, minion, nodeid
@@ -217,7 +217,7 @@ def test_a_node_with_another_key_or_another_file_is_not_half_joined():
     with pytest.raises(Cut):
         rebuild(backend)
     backend.cut = None
-    seen, empty = backend.gather()[0].to_dict(), backend.pvecm_joinable("pve2")
+    seen, empty = as_observed(backend.gather()[0]), backend.pvecm_joinable("pve2")
     assert seen["nodes"]["pve2"]["authkey"] and is_half_joined("pve2", as_cluster(seen), empty)
     assert not is_half_joined("pve2", as_cluster(seen), empty | {"half": False})
     seen["nodes"]["pve2"]["authkey"] = {"sha256": "other"}

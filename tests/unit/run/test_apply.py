@@ -14,7 +14,7 @@ from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Displaced
 
-from tests.support.builders.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster, as_observed
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import (
     NODES,
@@ -56,7 +56,7 @@ def test_what_is_lost_is_told_before_and_after():
     gather = backend.gather
 
     def unnoticed():
-        observed, findings = gather()[0].to_dict(), []
+        observed, findings = as_observed(gather()[0]), []
         for facts in observed["nodes"].values():
             facts["quorum"] |= {"quorate": True, "members": [3, 7], "total": 2}
             facts["pmxcfs"] |= {"writable": True}
@@ -209,7 +209,7 @@ def test_a_false_checklist_is_a_failure_though_all_steps_are_done():
     real = backend.gather
 
     def gather():
-        observed, findings = real()[0].to_dict(), []
+        observed, findings = as_observed(real()[0]), []
         if step_calls(backend):
             observed["nodes"]["pve2"]["pmxcfs"]["writable"] = False
         return as_cluster(observed), findings

@@ -13,7 +13,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.run import ha_guard
 from pve_corosync.verification.ha_release import check_ha_released
 
-from tests.support.builders.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster, as_observed
 from tests.support.simulator.simulated_cluster import ARMED, NO_HA, NODES, cluster, run, step_calls
 
 
@@ -135,7 +135,7 @@ def test_ha_stays_disarmed_while_a_node_with_quorum_does_not_see_all_others():
 
     def miss_a_member():
         observed, findings = gather()
-        facts = observed.to_dict()
+        facts = as_observed(observed)
         if step_calls(backend):
             facts["nodes"]["pve1"]["quorum"]["members"].remove(backend.sim.daemons["pve3"].nodeid)
         return as_cluster(facts), findings
@@ -304,7 +304,7 @@ def test_a_hanging_job_of_an_earlier_run_does_not_keep_ha_disarmed_after_a_resta
 
 def test_ha_that_somebody_disarmed_by_hand_is_told_and_left():
     backend = cluster("nominal", dead=())
-    observed = backend.gather()[0].to_dict()
+    observed = as_observed(backend.gather()[0])
     observed["nodes"]["pve1"]["ha"]["disarm"] = {"mode": "freeze"}
     (item,) = check_ha_released(backend.request.layout, as_cluster(observed))
     assert item["remedy"].endswith("salt pve1.site.example ha_manager.arm")

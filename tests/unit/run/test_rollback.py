@@ -13,7 +13,7 @@ from pve_corosync.plan.rollback_target import find_rollback_target
 from pve_corosync.run import rollback
 from pve_corosync.run.apply import apply
 
-from tests.support.builders.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster, as_observed
 from tests.support.simulator.simulated_cluster import ARMED, NODES, SETTINGS, cluster, pillar, run, step_calls
 from tests.support.simulator.simulation import minion
 
@@ -384,7 +384,7 @@ def test_a_quorum_whose_network_is_dead_already_is_nothing_to_go_back_to():
     gather, before = backend.gather, cluster(dead=()).sim.observed()["nodes"]
 
     def early():
-        observed, findings = gather()[0].to_dict(), []
+        observed, findings = as_observed(gather()[0]), []
         for name, facts in observed["nodes"].items() if not backend.calls else ():
             facts["quorum"], facts["pmxcfs"] = before[name]["quorum"], before[name]["pmxcfs"]
         return as_cluster(observed), findings

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from pve_corosync.rules import votes
 
-from tests.support.builders.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster, as_observed
 from tests.support.simulator.simulated_cluster import cluster, run, step_calls
 
 INDEXES = {
@@ -25,7 +25,7 @@ def apart(force=(), unsaved=()):
     gather = backend.gather
 
     def gathered():
-        observed, findings = gather()[0].to_dict(), []
+        observed, findings = as_observed(gather()[0]), []
         for name, facts in observed["nodes"].items():
             if len(facts["quorum"]["members"]) == 1:
                 facts["quorum"]["quorate"] = True

@@ -9,6 +9,7 @@ from pve_corosync.cluster.networks.network_usage import Usage, find_unlocated_st
 from pve_corosync.run.survey import complete_facts
 from pve_corosync.tools import corosync
 
+from tests.support.builders.clusters import as_observed
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import cluster
 
@@ -103,7 +104,7 @@ def test_storages_and_ceph_are_found_on_their_networks():
 
 
 def test_no_secret_of_their_files_is_in_the_facts():
-    assert "hunter2" not in json.dumps(site(storage_cfg=STORAGES, ceph_conf=CEPH).gather()[0].to_dict())
+    assert "hunter2" not in json.dumps(as_observed(site(storage_cfg=STORAGES, ceph_conf=CEPH).gather()[0]))
 
 
 @pytest.mark.parametrize(
