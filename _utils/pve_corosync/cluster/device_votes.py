@@ -39,9 +39,8 @@ def predict(cluster: Cluster, group: Iterable[str]) -> int:
     nodes = [cluster.node(name) for name in group]
     expected = count_expected(cluster)
     memberships = {node.members for node in nodes if node.tells_quorum}
-    if len(memberships) > 1 and any(node.reaches_arbiter for node in nodes):
-        return expected
-    if len(memberships) > 1 and _is_vote_presumed(cluster, nodes):
+    reaches_arbiter = any(node.reaches_arbiter for node in nodes)
+    if len(memberships) > 1 and (reaches_arbiter or _is_vote_presumed(cluster, nodes)):
         return expected
     cast = max((node.quorum.get("qdevice_votes") or 0 for node in nodes), default=0)
     return min(cast, expected)

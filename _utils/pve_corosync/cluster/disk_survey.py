@@ -84,7 +84,6 @@ class GuestSurvey:
             for name in others
         }
         holder = chosen or _choose_holder(copies)
-        unsure = {*self.errors}
         unreadable = {get_storage(d) for d in missing if d in own or self._may_hide_own(node, get_storage(d))}
         return DiskLoss(
             guest=vmid,
@@ -94,7 +93,7 @@ class GuestSurvey:
             shared=guest.get("shared") or [],
             copies=copies | ({node: own} if own else {}),
             unreadable=sorted(unreadable),
-            unasked={name: [] if name in unsure else keys for name, keys in hidden.items() if keys},
+            unasked={name: [] if name in self.errors else keys for name, keys in hidden.items() if keys},
             holder=holder,
             pools=pools,
             now=self.now,

@@ -82,11 +82,7 @@ VMLIST = ".vmlist"
 #: rows of what this project stores on a node, with the form of the keys that are facts.
 RECORDS: dict[str, dict[str, Any]] = {
     "busy": {"txn! by!": response_schemas.text, "since! until! booted": response_schemas.number},
-    "undo": {
-        "txn!": response_schemas.text,
-        "since!": response_schemas.number,
-        "undo!": [response_schemas.ENTRY],
-    },
+    "undo": response_schemas.FACTS["undo"],
     "back": {"txn! layout!": response_schemas.text, "due": response_schemas.number},
     "guard": response_schemas.GUARD,
     "reached": layout_record.FORM,
@@ -422,7 +418,5 @@ def own_name(running: dict | None, known: dict, addresses: dict | None, host: st
                 return name
     if host in known:
         return host
-    own: set[str] = set()
-    for rows in (addresses or {}).values():
-        own |= {row.split("/")[0] for row in rows}
+    own = {row.split("/")[0] for rows in (addresses or {}).values() for row in rows}
     return next((name for name, rows in known.items() if own.intersection(rows)), host)

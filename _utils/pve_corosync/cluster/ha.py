@@ -201,8 +201,7 @@ def _entry(function: str, nodes: list[str], text: str, **kwargs: str) -> dict[st
 
 def list_armed_nodes(cluster: Cluster, nodes: list[str]) -> list[str]:
     """Return the nodes whose watchdog is open, according to their Corosync facts."""
-    answered = cluster.answered
-    return [name for name in nodes if name in answered and answered[name].armed]
+    return [name for name in nodes if cluster.node(name).armed]
 
 
 def list_stalled_nodes(cluster: Cluster) -> list[str]:
@@ -210,9 +209,8 @@ def list_stalled_nodes(cluster: Cluster) -> list[str]:
 
     Totem's token passes every member, so one unstable path between two of them stalls them all.
     """
-    nodes = cluster.answered
     members = [cluster.node(name).members for ends in list_disturbing_paths(cluster) for name in ends]
-    return [name for name in cluster.with_quorum if nodes[name].members in members]
+    return [name for name in cluster.with_quorum if cluster.node(name).members in members]
 
 
 def decide_guard(

@@ -132,10 +132,8 @@ def _list_lacking_subnets(source: Node, target: Node, storages: Collection[str])
         if name in storages:
             servers += row["servers"] or source.servers.get("ceph") or []
     addresses = [server.partition("/")[0] for server in servers]
-    subnets = set()
-    for _interface, with_prefix in source.own.values():
-        if any(ip.is_in(address, with_prefix) for address in addresses):
-            subnets.add(ip.network(with_prefix))
+    own = [with_prefix for _interface, with_prefix in source.own.values()]
+    subnets = {ip.network(row) for row in own if any(ip.is_in(address, row) for address in addresses)}
     if not target.own:  # the target's addresses are not known
         return []
     return sorted(net for net in subnets if not any(ip.is_in(address, net) for address in target.own))

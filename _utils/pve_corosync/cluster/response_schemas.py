@@ -335,7 +335,7 @@ EXIT = {
 }
 #: every fact of a node: those that ``corosync.facts`` returns, and those that later calls add to them. What
 #: could not be read is None.
-FACTS = {
+FACTS: dict[str, Any] = {
     "node minion pillar refused disk disk_folder gateway master_source": text,
     "time uptime unchecked_s": number,
     "has_newer_key stepped_back quit_on_old_file watch_blocked lacks_sendmail lacks_watch_timer": flag,

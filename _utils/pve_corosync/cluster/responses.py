@@ -70,7 +70,6 @@ def decode_cluster(
         then only a warning.
     """
     nodes = dict[str, Node]()
-    silent = []
     findings = []
     refusals = {}
     for name, minion in minions.items():
@@ -78,14 +77,12 @@ def decode_cluster(
         if accepted is not None and minion not in accepted:
             findings.append(found("key-missing", severity="warning", **identity))
         if (answer := answers.get(name)) is None:
-            silent.append(name)
             continue
         error = decode_error(answer)
         if not error:
             facts, problem = checked(answer.get("return"), FACTS)
             error = NodeError(problem) if problem else None
         if error:
-            silent.append(name)
             refusals[name] = _to_refusal(error)
             data: dict[str, Any] = identity | {"error": error.text}
             words = {"why": refusals[name].text}
@@ -97,7 +94,7 @@ def decode_cluster(
             findings.append(found("node-misnamed", variant, **identity, seen=own_name))
     if code:
         findings += check_code(minions, nodes, code, skip, is_admitted)
-    return Cluster(nodes, tuple(sorted(silent)), refusals), findings
+    return Cluster(nodes, tuple(sorted(minions.keys() - nodes.keys())), refusals), findings
 
 
 def _to_refusal(error: NodeError) -> NodeError:

@@ -26,7 +26,6 @@ def list_node_states(cluster: Cluster, has_stalled: bool = False) -> list[dict]:
     :param has_stalled: Whether writes were disturbed a moment ago. A node then counts as writable only if a
         test write has succeeded there.
     """
-    refusals = cluster.refusals
     disturbed = set[str]().union(*quality.list_disturbing_paths(cluster))
     has_paused = bool(pauses.list_just_paused(cluster))
     rows = []
@@ -67,7 +66,7 @@ def list_node_states(cluster: Cluster, has_stalled: bool = False) -> list[dict]:
                 # made it, and still stall the writes of the other members.
                 is_in_doubt = any_write_hangs and has_unstable_path
             row["writable"] = None if is_in_doubt else True
-        rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
+        rows.append(row | ({"error": cluster.refusals[name].text} if name in cluster.refusals else {}))
     return rows
 
 

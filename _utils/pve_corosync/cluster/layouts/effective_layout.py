@@ -226,8 +226,7 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
     """
     if all(link.kept for link in layout.links.values()):
         return layout
-    running = [cluster.nodes[name] for name in layout.nodes if name in cluster.nodes]
-    running = [node for node in running if node.runs]
+    running = [node for node in map(cluster.nodes.get, layout.nodes) if node and node.runs]
     votes = {name: cluster.votes().get(name, 1) for name in layout.nodes}
     has_majority = 2 * sum(votes[node.name] for node in running) > sum(votes.values())
     if not (has_majority or any(node.quorate for node in running)) or not find_cut_off(cluster, layout):

@@ -107,10 +107,7 @@ def locate(cluster: Cluster, layouts: Layouts) -> Position:
     names = [*layouts]
     if record and record.layout not in layouts and layouts.has(record.layout):
         names.append(record.layout)
-    running = {}
-    for name in names:
-        if evidence := _weigh(cluster, layouts[name], record):
-            running[name] = evidence
+    running = {name: evidence for name in names if (evidence := _weigh(cluster, layouts[name], record))}
     if not running:
         return Position(layouts, [], record)
     best = max(running, key=running.__getitem__)

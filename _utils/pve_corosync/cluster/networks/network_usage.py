@@ -137,11 +137,10 @@ def _add_links(networks: _Networks, node: Node) -> None:
 
 
 def _add_names_and_data(networks: _Networks, node: Node) -> None:
-    address = node.published.get(node.name) or next(iter(node.resolved(node.name)), "")
-    name_networks = networks.find_in(node, address)
+    resolved = next(iter(node.resolved(node.name)), "")
+    name_networks = networks.find_in(node, node.published.get(node.name) or resolved)
     # The address in /etc/hosts counts for the node names too. After an edit of that file, it differs from the
     # address in /etc/pve/.members until pmxcfs has published the new one.
-    resolved = next(iter(node.resolved(node.name)), "")
     for usage in [*name_networks, *networks.find_in(node, resolved)]:
         usage.names = True
     if not node.reports_datacenter:
@@ -210,10 +209,8 @@ class _Networks:
             if not ip.parse(server) or ip.unusable(server):
                 continue
             subnets = [row for _interface, row in node.own.values() if ip.is_in(server, row)]
-            if subnets:
-                networks += self.find_in(node, subnets[0])
-            else:
-                networks += self.find_on(node, _get_route(node, server))
+            route = _get_route(node, server)
+            networks += self.find_in(node, subnets[0]) if subnets else self.find_on(node, route)
         return networks
 
     def find_on(self, node: Node, interface: str) -> list[Usage]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import itertools
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
@@ -451,10 +451,9 @@ def _list_neighbouring_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list
     return []
 
 
-def estimate_loss(bursts: Iterable[Burst]) -> float:
+def estimate_loss(bursts: Collection[Burst]) -> float:
     """Return the share of packets that are lost in one direction, estimated from the lost round trips."""
-    rows = list(bursts)
-    returned = 1 - sum(row["lost"] for row in rows) / sum(row["sent"] for row in rows)
+    returned = 1 - sum(row["lost"] for row in bursts) / sum(row["sent"] for row in bursts)
     return 1 - math.sqrt(max(0.0, returned))
 
 

@@ -117,9 +117,7 @@ def list_substitutes(cluster: Cluster, failed: str) -> list[str]:
 def list_spares(cluster: Cluster) -> list[str]:
     """Return the networks that have no link, and can replace a network that has a link."""
     linked = {link.network for link in cluster.links.values()}
-    spares = set()
-    for network in linked:
-        spares.update(list_substitutes(cluster, network))
+    spares = {spare for network in linked for spare in list_substitutes(cluster, network)}
     return sorted(spares - linked)
 
 
