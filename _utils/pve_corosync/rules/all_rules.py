@@ -20,13 +20,13 @@ RULES = (
     networks.check_stability,
     networks.check_measurements,
     networks.check_stepped_back,
-    *knet.RULES,
+    knet.check_slow_links,
     check_packet_size,
     *conf_copies.RULES,
     *totem.RULES,
     *settings.RULES,
     *votes.RULES,
-    *next_boot.RULES,
+    next_boot.check_next_start,
     nodes.in_clear,
 )
 #: what a freshly installed node lacks, and has when it has joined.

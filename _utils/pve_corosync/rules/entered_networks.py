@@ -76,10 +76,8 @@ def check_entered_networks(cluster: Cluster) -> Iterator[Finding]:
             continue
         words = {"layout": cluster.layout.name, "between": join_pairs(pairs, cluster.layout.nodes)}
         data: dict[str, Any] = {"network": network, "pairs": [*map(list, pairs)]}
-        if line := _find_restored_line(cluster, network):
-            yield found("primary-dead", "data", words=words, **data, **line)
-        else:
-            yield found("primary-dead", role.value, words=words, **data)
+        line = _find_restored_line(cluster, network)
+        yield found("primary-dead", "data" if line else role.value, words=words, **data, **line)
 
 
 def _find_restored_line(cluster: Cluster, network: str) -> dict[str, Any]:
@@ -97,10 +95,8 @@ def _find_restored_line(cluster: Cluster, network: str) -> dict[str, Any]:
         for subnet in node.replaced_subnets:
             if datacenter.leads_to(subnet, layout.networks[network].values()):
                 secure = datacenter.parse_value(datacenter.REPLACED)
-                return {
-                    "subnet": subnet,
-                    "keys": [key for key, row in node.datacenter.items() if row == secure],
-                }
+                keys = [key for key, row in node.datacenter.items() if row == secure]
+                return {"subnet": subnet, "keys": keys}
     return {}
 
 

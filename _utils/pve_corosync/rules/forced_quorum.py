@@ -39,9 +39,8 @@ def check_plan(view: Topology, text: str) -> Finding | None:
         return None
     file = conf_copies.read(text)[0]
     starts = cluster.strategy == "restart" and not view.outage()[1]["kept"]
-    for group in view.predict_memberships(view.goal):
-        if _has_quorum(cluster, file, group, starts):
-            return None
+    if any(_has_quorum(cluster, file, group, starts) for group in view.predict_memberships(view.goal)):
+        return None
     return find_forced_quorum(cluster, file, starts)
 
 

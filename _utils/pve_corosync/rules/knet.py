@@ -61,6 +61,3 @@ def _list_usable(view: reach.NetworkView, pair: Pair) -> set[int]:
         for number in topology.connected[pair] | topology.counting[pair]
         if pair not in view.unstable.get(topology.network_of(links[number].addresses), ())
     }
-
-
-RULES = (check_slow_links,)

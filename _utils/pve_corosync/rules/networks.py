@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 from collections.abc import Collection, Iterator
 from typing import Any
 
@@ -225,9 +224,13 @@ def _is_kept_out(view: reach.NetworkView, number: int) -> bool:
 
     They do so only for a link that already runs. A new link connects before it gets these settings.
     """
+    return _is_unchanged(view, number) and is_slow_to_return(goal_links(view.cluster.layout)[number][1])
+
+
+def _is_unchanged(view: reach.NetworkView, number: int) -> bool:
+    """Return whether every daemon already runs a link as the target layout has it."""
     topology = view.topology
-    is_kept = all(topology.current[name].get(number) == topology.goal[number] for name in topology.running)
-    return is_kept and is_slow_to_return(goal_links(view.cluster.layout)[number][1])
+    return all(topology.current[name].get(number) == topology.goal[number] for name in topology.running)
 
 
 def _loses_timers(view: reach.NetworkView, number: int) -> bool:
@@ -246,24 +249,21 @@ def _would_spoil_traffic(view: reach.NetworkView, network: str) -> bool:
     if network in view.tolerated:
         return False
     pairs = [pair for pair in view.unstable.get(network, ()) if {*pair} <= {*view.cluster.with_quorum}]
-    if network != layout.primary:
-        is_restored = layout.name == layout.home and network in list_replaced_networks(view.cluster)
-        carriers = [name for name, usage in view.usage.items() if usage.migration or usage.replication]
-        for pair in pairs if is_restored else ():
-            # The failback points datacenter.cfg at this unstable network again, but moves the names first. So
-            # migration and replication come either from the new primary network or from their current
-            # networks, and get worse if either is stable.
-            if view.is_up(layout.primary, pair) or all(view.is_up(name, pair) for name in carriers):
-                return True
-        return False
-    return any(view.is_up(name, pair) for name in list_sources(view) for pair in pairs)
+    if network == layout.primary:
+        return any(view.is_up(name, pair) for name in list_sources(view) for pair in pairs)
+    is_restored = layout.name == layout.home and network in list_replaced_networks(view.cluster)
+    carriers = [name for name, usage in view.usage.items() if usage.migration or usage.replication]
+    # The failback points datacenter.cfg at this unstable network again, but moves the names first. So
+    # migration and replication come either from the new primary network or from their current networks, and
+    # get worse if either is stable.
+    return is_restored and any(
+        view.is_up(layout.primary, pair) or all(view.is_up(name, pair) for name in carriers) for pair in pairs
+    )
 
 
 def _carries_traffic(view: reach.NetworkView, network: str) -> bool:
-    return network in (
-        *view.disturbing,
-        *(row["network"] for row in traffic.find_traffic_links(view.cluster)),
-    )
+    carriers = [row["network"] for row in traffic.find_traffic_links(view.cluster)]
+    return network in view.disturbing or network in carriers
 
 
 def _stays_bypassed(view: reach.NetworkView, network: str) -> bool:
@@ -273,12 +273,8 @@ def _stays_bypassed(view: reach.NetworkView, network: str) -> bool:
     """
     if network not in view.bypassed:
         return False
-    topology = view.topology
     numbers = [number for number, link in view.cluster.links.items() if link.network == network]
-    for name, number in itertools.product(topology.running, numbers):
-        if _loses_timers(view, number) or topology.current[name].get(number) != topology.goal[number]:
-            return False
-    return True
+    return all(_is_unchanged(view, number) and not _loses_timers(view, number) for number in numbers)
 
 
 def _drops_last_sound_link(view: reach.NetworkView, network: str) -> bool:

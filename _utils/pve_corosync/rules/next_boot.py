@@ -108,9 +108,8 @@ def find_rejoin_problems(cluster: Cluster) -> dict[str, list[StartReason]]:
         if not node.conf:
             continue
         reasons[name] += check_file(node.text("local") or "", node.encrypts)
-        if startup_settings.derive_crypto(node.conf.totem, node.encrypts) != startup_settings.derive_crypto(
-            cluster.view.totem, node.encrypts
-        ):
+        own_crypto = startup_settings.derive_crypto(node.conf.totem, node.encrypts)
+        if own_crypto != startup_settings.derive_crypto(cluster.view.totem, node.encrypts):
             reasons[name].append(_make_reason("crypto"))
     if not all(node.runs and node.runs_its_file() for node in members.values()):
         view = Topology(cluster)
@@ -236,6 +235,3 @@ def _check_local_file(view: Topology, node: Node) -> StartReason | None:
     if node.runtime.get("reload_status") not in (None, 1):
         return _make_reason("reload-refused")
     return _make_reason("unknown") if node.unchecked else None
-
-
-RULES = (check_next_start,)

@@ -183,11 +183,8 @@ class PacketSize:
             for number, row in node.measured.get(peer, {}).items():
                 is_same = ends.items() <= node.running.get(number, {}).items()
                 payload = row.get("mtu") or 0
-                if (
-                    is_same
-                    and row.get("connected")
-                    and DISCOVERED_MTU <= payload < self.wanted - MAX_OVERHEAD
-                ):
+                is_clearly_smaller = DISCOVERED_MTU <= payload < self.wanted - MAX_OVERHEAD
+                if is_same and row.get("connected") and is_clearly_smaller:
                     yield payload + quality.KNET_OVERHEAD
 
 
