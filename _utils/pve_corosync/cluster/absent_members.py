@@ -11,7 +11,7 @@ from collections.abc import Collection
 
 from pve_corosync.cluster.cluster import Pair, in_order
 from pve_corosync.cluster.networks import paths, quality
-from pve_corosync.cluster.networks.reach import NetworkView
+from pve_corosync.cluster.networks.reach import NetworkView, select_pairs
 
 
 def find_faults(view: NetworkView) -> dict[str, list[Pair]]:
@@ -40,26 +40,26 @@ def find_stalling(view: NetworkView) -> dict[str, list[Pair]]:
     the unstable path keeps stalling the writes there.
     """
     disturbing = quality.list_disturbing_paths(view.cluster)
-    stalling: dict[str, list[Pair]] = {}
-    for (name, usage), pair in itertools.product(view.usage.items(), view.topology.watched):
-        if usage.addresses.keys() >= {*pair} and view.get_ends(name, pair) in disturbing:
-            stalling.setdefault(name, []).append(pair)
-    return stalling
+    return select_pairs(_list_watched(view), lambda name, pair: view.get_ends(name, pair) in disturbing)
 
 
 def find_unstable(view: NetworkView) -> dict[str, list[Pair]]:
     """Return ``{network: pairs}`` of the unstable paths to absent members, used by Corosync or not."""
-    unstable: dict[str, list[Pair]] = {}
-    for (name, usage), pair in itertools.product(view.usage.items(), view.topology.watched):
-        measured = usage.addresses.keys() >= {*pair} and view.measure(name, pair)
+
+    def is_unstable(network: str, pair: Pair) -> bool:
+        measured = view.measure(network, pair)
+        if not (measured and measured.is_unstable):
+            return False
         node = view.cluster.node(next(end for end in pair if end in view.topology.running))
-        if (
-            measured
-            and measured.is_unstable
-            and not quality.loses_only_echoes(view.cluster, node, usage.addresses)
-        ):
-            unstable.setdefault(name, []).append(pair)
-    return unstable
+        return not quality.loses_only_echoes(view.cluster, node, view.usage[network].addresses)
+
+    return select_pairs(_list_watched(view), is_unstable)
+
+
+def _list_watched(view: NetworkView) -> dict[str, list[Pair]]:
+    """Return ``{network: pairs}`` of a running node and an absent member that both have an address there."""
+    watched = dict.fromkeys(view.usage, view.topology.watched)
+    return select_pairs(watched, lambda name, pair: view.usage[name].addresses.keys() >= {*pair})
 
 
 def has_substitute(view: NetworkView, failed: Collection[str]) -> bool:

@@ -178,14 +178,10 @@ class PacketSize:
         """
         if self.running:
             return
-        for name, peer in itertools.permutations(ends):
-            node = self.cluster.node(name)
-            for number, row in node.measured.get(peer, {}).items():
-                is_same = ends.items() <= node.running.get(number, {}).items()
-                payload = row.get("mtu") or 0
-                is_clearly_smaller = DISCOVERED_MTU <= payload < self.wanted - MAX_OVERHEAD
-                if is_same and row.get("connected") and is_clearly_smaller:
-                    yield payload + quality.KNET_OVERHEAD
+        for node, peer, number in quality.list_link_ends(self.cluster, ends):
+            payload = node.measured.get(peer.name, {}).get(number, {}).get("mtu") or 0
+            if node.seen(peer.name, number) and DISCOVERED_MTU <= payload < self.wanted - MAX_OVERHEAD:
+                yield payload + quality.KNET_OVERHEAD
 
 
 def check_packet_size(cluster: Cluster) -> Iterator[Finding]:

@@ -158,7 +158,7 @@ def _measure_packets(cluster: Cluster, ends: Mapping[str, str]) -> Quality | Non
 
 def _are_few_pings_lost(cluster: Cluster, ends: Mapping[str, str]) -> bool:
     """Return whether the beacons show that a link's loss is low, and single lost pings cause its failures."""
-    links = _list_link_ends(cluster, ends)
+    links = list_link_ends(cluster, ends)
     rows = [node.flap_pings.get(peer.name, {}).get(str(number)) for node, peer, number in links]
     counts = [row for row in rows if row and row["sent"]]
     return flapping.are_single(counts) and estimate_loss(counts) < UNSTABLE_LOSS
@@ -213,11 +213,11 @@ def _is_cut(cluster: Cluster, ends: Mapping[str, str]) -> bool:
         return True
     return any(
         pauses.has_run_within(peer, node.dead_for.get(peer.name, {}).get(number, 0))
-        for node, peer, number in _list_link_ends(cluster, ends)
+        for node, peer, number in list_link_ends(cluster, ends)
     )
 
 
-def _list_link_ends(cluster: Cluster, ends: Mapping[str, str]) -> list[tuple[Node, Node, int]]:
+def list_link_ends(cluster: Cluster, ends: Mapping[str, str]) -> list[tuple[Node, Node, int]]:
     """Return ``(node, peer, link number)`` for each link on a path, once from each of its two nodes."""
     return [
         (node, peer, number)
@@ -229,7 +229,7 @@ def _list_link_ends(cluster: Cluster, ends: Mapping[str, str]) -> list[tuple[Nod
 
 def list_ping_counts(cluster: Cluster, ends: Mapping[str, str]) -> list[PingCount]:
     """Return the counts of knet's recent pings on a path, from each of its nodes that has lost pings."""
-    rows = (node.lost_pings.get(peer.name, {}).get(n) for node, peer, n in _list_link_ends(cluster, ends))
+    rows = (node.lost_pings.get(peer.name, {}).get(n) for node, peer, n in list_link_ends(cluster, ends))
     return [row for row in rows if row]
 
 
@@ -401,7 +401,7 @@ def _is_returning(cluster: Cluster, ends: Mapping[str, str]) -> bool:
     """Return whether a link on the path is about to reconnect: it is down, but its pings are answered."""
     waiting = [
         node.is_counting(peer.name, number)
-        for node, peer, number in _list_link_ends(cluster, ends)
+        for node, peer, number in list_link_ends(cluster, ends)
         if not node.seen(peer.name, number)
     ]
     return bool(waiting) and all(waiting)
