@@ -33,13 +33,12 @@ RULES = (
 JOINED = ("local-file-missing", "cluster-file-missing", "authkey-missing")
 
 
-def check(cluster: Cluster, force: str | Collection[str] = ()) -> list[Finding]:
+def check(cluster: Cluster, force: Collection[str] = ()) -> list[Finding]:
     """Return every finding about taking a cluster to the layout from which it is seen, errors first.
 
     :param force: codes to go on in spite of; a forced error comes back as a warning with ``data["forced"]``.
         An unknown code is only a warning, so that a script for another release can still end an outage.
     """
-    force = [force] if isinstance(force, str) else list(force)
     findings = [*check_force(force, if_unknown="warning"), *found_by(RULES, cluster)]
     joining = {item["data"]["node"] for item in findings if item["code"] == "alone-not-member"}
     findings = [
@@ -69,7 +68,7 @@ def patient(item: Finding, run: str) -> Finding:
     return item
 
 
-def yielding(item: Finding, force: str | Collection[str]) -> Finding:
+def yielding(item: Finding, force: Collection[str]) -> Finding:
     """Return a finding, as a warning with ``data["forced"]`` if it is an error that is forced."""
     if item["severity"] != "error" or errors([item], force):
         return item
