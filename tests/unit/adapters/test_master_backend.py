@@ -98,9 +98,8 @@ def test_only_the_lock_of_a_running_process_is_reported(tmp_path):
     one = site(tmp_path)
     facts = {"nodes": {"pve1": {"busy": {"txn": "7"}}, "pve2": {"busy": {"txn": "of another master"}}}}
     one.gather = lambda quick: (as_cluster(facts), [])
-    assert cluster_store.is_idle(one.folder) and as_observed(one.gather_unlocked()[0]) == facts | {
-        "silent": []
-    }
+    assert cluster_store.is_idle(one.folder)
+    assert as_observed(one.gather_unlocked()[0]) == facts | {"silent": []}
     with one.lock():
         pathlib.Path(one.folder, "7.jsonl").touch()
         assert not cluster_store.is_idle(one.folder) and not one.gather_unlocked()[1]
