@@ -78,6 +78,11 @@ class Procedure(Run):
         self.add_findings(finding, first=True)
         return self.ends("failed", format_message("stopped-after", count=self.acts))
 
+    def refuse_on(self, findings: Sequence[Finding]) -> None:
+        """Add findings to the report, and raise :class:`ProcedureRefused` if any is an unforced error."""
+        if self.refused(findings):
+            raise ProcedureRefused
+
     def observe_cluster(self) -> Cluster:
         """Return the observed cluster, including the nodes' network configuration, which is slow to read.
 
@@ -115,8 +120,7 @@ class Procedure(Run):
         # If nobody holds the cluster's lock, gather_unlocked() already omits the nodes' locks of dead runs,
         # and reports them as ``run-dead``. Otherwise drop_dead_locks() below omits them.
         observed, findings = self.backend.gather_unlocked()
-        if self.refused(check_cluster(self.request.view(observed.without([outsider])))):
-            raise ProcedureRefused
+        self.refuse_on(check_cluster(self.request.view(observed.without([outsider]))))
         cluster, held, dead = drop_dead_locks(observed, self.backend.finished_runs)
         self.report["layout"] = select_active_layout(self.request, cluster).layout.name
         self.add_findings(*dead, *(item for item in findings if item["code"] == "run-dead"))
@@ -221,10 +225,10 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
             run.tells_released = reports_disarmed_ha
             journal_fields = {run.does: run.node} if nodes else {"phase": journal.DEVICE_PHASE}
             with run.recorded(**journal_fields, test=bool(options.get("test"))):
-                broken = list_pillar_errors(backend.findings)
                 run.add_findings(*list_claims(backend))
                 try:
-                    run.result = "refused" if run.refused(broken) else function(run, *nodes, **options)
+                    run.refuse_on(list_pillar_errors(backend.findings))
+                    run.result = function(run, *nodes, **options)
                 except ProcedureRefused:
                     run.result = "refused"
                 except (Stopped, Displaced) as exc:

@@ -26,7 +26,7 @@ from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import errors, found
 from pve_corosync.members.arbiter import INSTALL_WAIT, QNETD, Arbiter
 from pve_corosync.members.nodelist_entry import plan_local_change
-from pve_corosync.members.procedure import Procedure, ProcedureRefused, Stopped, procedure
+from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.members.qdevice_state import (
     build_settings,
     check_device,
@@ -58,8 +58,7 @@ def device(run: Procedure, test: bool = False) -> Result:
     """
     request = run.request
     if request.config.device is None:
-        run.refused([found("device-none")])
-        return "refused"
+        run.refuse_on([found("device-none")])
     cluster = run.take_over_dead_runs(test)
     active_layouts = locate(cluster, request.config.layouts).active
     request = select_active_layout(request, cluster).with_effective_layout(cluster)
@@ -68,8 +67,7 @@ def device(run: Procedure, test: bool = False) -> Result:
     problems = [*busy(cluster), *check_members(view, active_layouts)]
     if wanted:
         problems += check_device(view, request.layout, wanted)
-    if run.refused(problems):
-        return "refused"
+    run.refuse_on(problems)
     run.request = request
     run.report.update(describe_request(request))
     for name in view.absent:
@@ -90,8 +88,8 @@ def _set_up(run: Procedure, wanted: QuorumDevice, cluster: Cluster, test: bool) 
     services = run.query_nodes(request.nodes, "corosync.device")
     arbiter = Arbiter(run, wanted)
     installed = arbiter.is_installed()
-    if installed and run.refused(arbiter.check(cluster_name, services)):
-        return "refused"
+    if installed:
+        run.refuse_on(arbiter.check(cluster_name, services))
     steps = _plan_steps(run, cluster, build_settings(request.layout, wanted))
     uncertified = find_uncertified(services, arbiter.read_ca_certificate() if installed else "", cluster_name)
     idle = list(services) if steps else find_stale_services(services, request.layout, wanted)
@@ -196,8 +194,7 @@ def _plan_steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
     """
     request = run.request.with_settings(settings)
     plan = plan_request(request, cluster)
-    if run.refused(errors(plan.findings, request.force)):
-        raise ProcedureRefused
+    run.refuse_on(errors(plan.findings, request.force))
     return plan.steps
 
 

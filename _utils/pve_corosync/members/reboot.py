@@ -191,8 +191,7 @@ def reboot(
     """
     request = run.request
     cluster = run.take_over_dead_runs(test, applies_pillar=False)
-    if run.refused(_check_master_host(run, nodes)):
-        return "refused"
+    run.refuse_on(_check_master_host(run, nodes))
     previous = dict(zip(nodes, ["", *nodes]))
     if test:
         answers = gather_readiness(request, run.backend, cluster, nodes, maintenance, Stage.BEFORE_EVACUATION)

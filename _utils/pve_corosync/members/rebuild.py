@@ -67,8 +67,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         # Refuse if the cluster runs no known layout: the node names and the exit checklist both need one.
         if not locate(cluster, request.config.layouts).active:
             allowed = sorted(request.config.layouts)
-            if run.refused([found("layout-not-in-force", "member", allowed=allowed, words={"node": node})]):
-                return "refused"
+            run.refuse_on([found("layout-not-in-force", "member", allowed=allowed, words={"node": node})])
         run.request = select_active_layout(request, cluster)
         run.add_findings(*join_harm.check_addresses(request.layout, joining))
         if test:
@@ -79,8 +78,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     problems = check_join(request.layout, node, cluster, joinable, fresh, request.skip)
     if loss := forced_quorum.check_join(request.view(cluster), node):
         problems.append(loss)
-    if run.refused([*busy(cluster), *problems]):
-        return "refused"
+    run.refuse_on([*busy(cluster), *problems])
     others = [name for name in request.nodes if name != node]
     join = plan_join(request.layout, node, others, fresh, cluster)
     layouts = request.with_base(cluster).config.layouts

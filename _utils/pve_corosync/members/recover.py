@@ -65,8 +65,7 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
     del run.report["node"]
     cluster = run.take_over_dead_runs(test, applies_pillar=False)
     writers = [name for name, node in cluster.answered.items() if node.quorate and node.writable]
-    if run.refused([*busy(cluster), *([] if writers else _explain_no_quorum(cluster))]):
-        return "refused"
+    run.refuse_on([*busy(cluster), *([] if writers else _explain_no_quorum(cluster))])
     inventory = read_inventory(run, *writers, guest=vmid)
     guest = inventory["guests"].get(vmid)
     if not guest:
