@@ -59,10 +59,8 @@ class Arbiter:
         kwarg = {"cmd": list(argv), "python_shell": False, "ignore_retcode": True}
         result = self._call("cmd.run_all", kwarg, wait)
         if result["retcode"]:
-            error = (
-                result["stderr"] or result["stdout"] or format_message("exit-code", code=result["retcode"])
-            )
-            error = shorten_error(error)
+            output = result["stderr"] or result["stdout"]
+            error = shorten_error(output or format_message("exit-code", code=result["retcode"]))
             raise Stopped(format_message("arbiter-failed", minion=self.minion, what=argv[0], error=error))
         return result["stdout"]
 
@@ -105,10 +103,8 @@ class Arbiter:
             # Return early, because corosync-qnetd-tool may fail too if the daemon is unreachable.
             return [found("device-arbiter", nodes=unreachable, words=params)]
         clients = self._run_program("corosync-qnetd-tool", "-l", "-c", cluster)
-        active_services = [row for row in services.values() if row["active"]]
-        if qdevice.has_clients(clients) and not any(
-            get_arbiter_address(row) == self.host for row in active_services
-        ):
+        is_ours = any(row["active"] and get_arbiter_address(row) == self.host for row in services.values())
+        if qdevice.has_clients(clients) and not is_ours:
             params = {"host": self.host, "cluster": cluster}
             return [found("device-arbiter", "namesake", nodes=[], words=params)]
         return []

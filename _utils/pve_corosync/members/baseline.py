@@ -7,6 +7,7 @@ and network that the run has seen working must work again before the run continu
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
@@ -111,9 +112,8 @@ class Survey:
                 continue
             vlan = _VLAN.fullmatch(name)
             is_named_after_card = vlan and list(cards) == [vlan[1]]
-            resource = Resource(
-                "interface", f"VLAN {vlan[2]}" if vlan and is_named_after_card else name, node.name
-            )
+            label = f"VLAN {vlan[2]}" if vlan and is_named_after_card else name
+            resource = Resource("interface", label, node.name)
             ports = set(cards) - {name, *node.no_carrier, *node.portless}
             # A veth port is not a network card. It belongs to a container, for example a Docker container.
             working = [port for port in ports if not port.startswith("veth")]
@@ -134,9 +134,8 @@ class Survey:
             has_vanished = resource.kind == "interface" and resource.node in self.nodes
             now = self.amounts.get(resource, 0 if has_vanished else before)
             if now < before:
-                shortfalls.append(
-                    Shortfall(resource, before, now, self.service_states.get(resource.name, ""))
-                )
+                state = self.service_states.get(resource.name, "")
+                shortfalls.append(Shortfall(resource, before, now, state))
         return shortfalls
 
 
@@ -157,14 +156,10 @@ def extend_baseline(baseline: Baseline, survey: Survey) -> Baseline:
     The baseline has the guests, HA services, storages, interfaces and networks that must work again after a
     reboot. The survey is their state at one moment.
     """
-    extended = dict(baseline)
-    for resource, amount in survey.amounts.items():
-        if amount > extended.get(resource, 0):
-            extended[resource] = amount
-    for name, state in survey.service_states.items():
-        if state in IN_TRANSIT:
-            extended[Resource("service", name)] = 1
-    return extended
+    states = survey.service_states
+    moving = {Resource("service", name): 1 for name, state in states.items() if state in IN_TRANSIT}
+    # The union of counters has the greater amount of each resource, and omits those with 0.
+    return Counter(baseline) | Counter(survey.amounts) | Counter(moving)
 
 
 def dump_baseline(baseline: Baseline) -> list[list]:

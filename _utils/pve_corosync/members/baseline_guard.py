@@ -140,9 +140,8 @@ class BaselineGuard:
 
     def _accept(self, node: str, shortfalls: Sequence[Shortfall], missing: str) -> None:
         self.accepted.update(row.resource for row in shortfalls)
-        finding = found(
-            LOST, node=node, lost=[row.resource.name for row in shortfalls], words={"missing": missing}
-        )
+        lost = [row.resource.name for row in shortfalls]
+        finding = found(LOST, node=node, lost=lost, words={"missing": missing})
         self.run.mark_forced([finding])
         self.run.add_findings(finding)
 
@@ -203,9 +202,8 @@ class BaselineGuard:
         if errors:
             survey.errors["guest", node] = errors[node]
         else:
-            survey.add_guests(
-                node, guests[node], {*(ha_facts.get("resources") or ()), *survey.service_states}
-            )
+            managed = {*(ha_facts.get("resources") or ()), *survey.service_states}
+            survey.add_guests(node, guests[node], managed)
 
 
 def _describe_shortfalls(shortfalls: Iterable[Shortfall]) -> str:

@@ -38,9 +38,8 @@ def check_ceph(node: str, survey: Mapping[str, Any] | None, error: str = "") -> 
     elif survey["steady_s"] is not None and survey["steady_s"] < SETTLE_S:
         finding = found("reboot-ceph", "settling", node=node, seconds=SETTLE_S)
     elif survey["unanswered"]:
-        finding = found(
-            "reboot-unread", "ceph", node=node, part="Ceph", error="; ".join(survey["unanswered"])
-        )
+        unanswered = "; ".join(survey["unanswered"])
+        finding = found("reboot-unread", "ceph", node=node, part="Ceph", error=unanswered)
     else:
         key = "ready-ceph" if survey["up"] else "ready-ceph/none"
         return Check("Ceph", format_message(key, node=node, daemons=survey["up"]))

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster import guest_inventory
-from pve_corosync.cluster.guest_inventory import Inventory
+from pve_corosync.cluster.guest_inventory import SCHEMA, Inventory
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 
 
@@ -23,9 +22,7 @@ def read_inventory(run: Procedure, *members: str, **selection: str) -> Inventory
     """
     errors: dict[str, str] = {}
     for names in filter(None, (members[:1], members[1:])):
-        answers, failures = run.ask(
-            names, "pve_guests.describe", selection, WAIT, form=guest_inventory.SCHEMA
-        )
+        answers, failures = run.ask(names, "pve_guests.describe", selection, WAIT, form=SCHEMA)
         if answers:
             return answers[min(answers)]
         errors |= failures

@@ -131,16 +131,13 @@ def check_join(
             findings.append(found("rebuild-silent", variant, command=command, node=name))
         elif not answered[name].runs:
             findings.append(found("rebuild-not-level", "stopped", node=name))
-    for name in sorted({name for peer in others.values() for name in peer.nodelist} - {*nodes}):
+    entries = [entry for peer in others.values() for entry in peer.nodelist.items()]
+    for name in sorted({name for name, _row in entries} - {*nodes}):
         findings.append(found("node-not-in-pillar", "join", node=name))
-    findings += check_same_config(
-        "rebuild-not-level", cluster.toward(layout, skip=[node]), others, node, fresh
-    )
+    view = cluster.toward(layout, skip=[node])
+    findings += check_same_config("rebuild-not-level", view, others, node, fresh)
     nodeid = nodes[node].nodeid
-    holders = set()
-    for peer in others.values():
-        holders |= {name for name, row in peer.nodelist.items() if row.get("nodeid") == nodeid}
-    for other in sorted(holders - {node}):
+    for other in sorted({name for name, row in entries if row.get("nodeid") == nodeid} - {node}):
         findings.append(found("rebuild-nodeid", node=other, value=nodeid, words={"joining": node}))
     findings += _check_device(layout, node, cluster, others)
     if others and not errors(findings):

@@ -26,20 +26,18 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 
 
-def check_addresses(layout: Layout, node: Node, needed: Collection[str] = ()) -> list[Finding]:
-    """Return a finding for each address of the pillar that a node lacks.
+def check_addresses(layout: Layout, node: Node, needed: Collection[str] = ()) -> Iterator[Finding]:
+    """Yield a finding for each address of the pillar that a node lacks.
 
     :param needed: The addresses that ``pvecm add`` requires: those of the links and of the node's name. A
         missing address is an error if it is one of these, and otherwise a warning.
     """
-    findings = []
     for network, addresses in layout.networks.items():
         address = addresses.get(node.name)
-        if address and node.own and ip.canonical(address) not in node.own:
+        if address and node.lacks(ip.canonical(address)):
             variant, severity = ("", "error") if address in needed else ("other", "warning")
             data: dict[str, Any] = {"node": node.name, "network": network, "value": address}
-            findings.append(found("rebuild-address", variant, severity=severity, **data))
-    return findings
+            yield found("rebuild-address", variant, severity=severity, **data)
 
 
 def check_marked_jobs(survey: GuestSurvey, node: str) -> Iterator[Finding]:
@@ -57,9 +55,8 @@ def check_ha_starts(survey: GuestSurvey, losses: list[DiskLoss]) -> Iterator[Fin
     before the join, because HA's attempts to start them delay the recovery.
     """
     services = {loss.guest: survey.inventory["guests"][loss.guest]["ha"] for loss in losses if loss.holder}
-    if guests := [
-        vmid for vmid, service in services.items() if service and service["requested"] == "started"
-    ]:
+    guests = [vmid for vmid, service in services.items() if service and service["requested"] == "started"]
+    if guests:
         yield found("rebuild-ha-start", guests=guests)
 
 
@@ -101,9 +98,8 @@ def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: lis
         words = {"obstacles": obstacles, "hold": hold, "release": release, "steps": steps}
         words["would"] = describe_certainty(service)
         data: dict[str, Any] = {"guest": vmid, "node": node, "storages": move.storages}
-        yield found(
-            "rebuild-failback", variant, severity="warning" if variant else "error", words=words, **data
-        )
+        severity = "warning" if variant else "error"
+        yield found("rebuild-failback", variant, severity=severity, words=words, **data)
     for causes, guests in unpredictable.items():
         holds = [format_message("hold-container", guest=vmid) for vmid in guests]
         yield found("ha-unpredictable", "join", guests=guests, causes=[*causes], words={"holds": holds})

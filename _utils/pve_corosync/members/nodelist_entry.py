@@ -41,9 +41,8 @@ def check_quorum_without(node: str, cluster: Cluster) -> list[Finding]:
     fresh = [name for name, peer in cluster.answered.items() if peer.fresh]
     absent = sorted({name for peer in others.values() for name in peer.nodelist} - {node, *others, *fresh})
     words = {"remove": commands.command("remove", node, force=["remove-no-quorum"]), "absent": absent}
-    return [
-        found("rebuild-no-quorum", "absent" if absent else "", node=node, nodes=sorted(others), words=words)
-    ]
+    variant = "absent" if absent else ""
+    return [found("rebuild-no-quorum", variant, node=node, nodes=sorted(others), words=words)]
 
 
 def collect_digests(others: dict[str, Node], kind: str) -> set[str | None]:
@@ -55,11 +54,8 @@ def find_entries(others: dict[str, Node], node: str, *kinds: str) -> list[dict]:
 
     :param kinds: The copies to search: ``local``, ``cluster_file`` or both.
     """
-    rows = []
-    for kind in kinds:
-        for peer in others.values():
-            rows += conf_copies.read(peer.text(kind) or "")[0].nodes
-    return [row for row in rows if row["name"] == node]
+    texts = [peer.text(kind) or "" for kind in kinds for peer in others.values()]
+    return [row for text in texts for row in conf_copies.read(text)[0].nodes if row["name"] == node]
 
 
 def find_device_users(others: dict[str, Node]) -> list[str]:
@@ -91,9 +87,7 @@ def check_same_config(
     :param kinds: The copies of corosync.conf to compare.
     """
     excluded = (node, *fresh)
-    configs = set()
-    for peer in others.values():
-        configs |= {_normalize(peer.copies[kind].raw, excluded) for kind in kinds}
+    configs = {_normalize(peer.copies[kind].raw, excluded) for peer in others.values() for kind in kinds}
     outdated = any(
         peer.version != peer.copies["local"].version
         and links_without(peer.running, *excluded) != links_without(peer.configured, *excluded)

@@ -197,9 +197,8 @@ class Procedure(Run):
             stop_on_findings(self.stage(steps, nodes)[1])
             for step in steps:
                 started = self.backend.elapsed()
-                self.backend.report_progress(
-                    format_message("step-of-procedure", act=step.act, text=step.text)
-                )
+                progress = format_message("step-of-procedure", act=step.act, text=step.text)
+                self.backend.report_progress(progress)
                 failed = self.step(step, writer, "", nodes)[1]
                 self.add_row(step.text, nodes, texts_by_node(failed), started)
                 stop_on_findings(failed)

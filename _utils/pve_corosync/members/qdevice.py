@@ -108,11 +108,7 @@ def _set_up(run: Procedure, wanted: QuorumDevice, cluster: Cluster, test: bool) 
         arbiter.confirm_tls()
     _issue_certificates(run, arbiter, services)
     run.execute_steps(steps, request.nodes, choose_writer(request.nodes, cluster))
-    run.run_on_nodes(
-        sorted({*idle, *uncertified}),
-        format_message("device-start", service=QDEVICE),
-        "corosync.device_start",
-    )
+    _start_service(run, sorted({*idle, *uncertified}))
     after = _wait_for_votes(run, request.nodes, lambda votes: all(votes.values()))
     no_vote = [node for node, number in get_device_votes(after).items() if not number]
     if no_vote:
@@ -156,14 +152,10 @@ def _find_leftovers(run: Procedure, nodes: list[str], cluster: Cluster) -> tuple
     A leftover is that service, a certificate store, or a device that is still registered with Corosync.
     """
     votes = get_device_votes(cluster)
-    running = []
-    with_leftovers = []
-    for node, row in sorted(run.query_nodes(nodes, "corosync.device").items()):
-        if row["active"] or row["enabled"]:
-            running.append(node)
-        if node in running or row["store"] or votes.get(node) is not None:
-            with_leftovers.append(node)
-    return running, with_leftovers
+    services = run.query_nodes(nodes, "corosync.device")
+    running = {node for node, row in services.items() if row["active"] or row["enabled"]}
+    traces = {node for node, row in services.items() if row["store"] or votes.get(node) is not None}
+    return sorted(running), sorted(running | traces)
 
 
 def remove_leftovers(run: Procedure, nodes: list[str], cluster: Cluster) -> Cluster:
@@ -182,9 +174,13 @@ def set_up_on_node(run: Procedure, node: str, wanted: QuorumDevice) -> None:
     services = run.query_nodes([node], "corosync.device")
     certified = _issue_certificates(run, Arbiter(run, wanted), services)
     if certified or find_stale_services(services, run.request.layout, wanted):
-        run.run_on_nodes([node], format_message("device-start", service=QDEVICE), "corosync.device_start")
+        _start_service(run, [node])
     if not get_device_votes(_wait_for_votes(run, [node], lambda votes: votes.get(node))).get(node):
         raise Stopped(format_message("device-no-vote", host=wanted.host, nodes=[node]))
+
+
+def _start_service(run: Procedure, nodes: list[str]) -> None:
+    run.run_on_nodes(nodes, format_message("device-start", service=QDEVICE), "corosync.device_start")
 
 
 def _plan_steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
@@ -216,14 +212,12 @@ def _issue_certificates(run: Procedure, arbiter: Arbiter, services: dict[str, di
     authority = arbiter.read_ca_certificate()
     uncertified = find_uncertified(services, authority, cluster)
     for name in uncertified:
+        text = format_message("device-request", node=name)
         kwargs = {"authority": authority, "cluster": cluster}
-        response = run.run_on_node(
-            name, format_message("device-request", node=name), "corosync.device_request", kwargs
-        )
+        response = run.run_on_node(name, text, "corosync.device_request", kwargs)
+        text = format_message("device-certificate", node=name)
         kwargs = {"certificate": arbiter.sign(response["request"], cluster, name), "cluster": cluster}
-        run.run_on_node(
-            name, format_message("device-certificate", node=name), "corosync.device_certificate", kwargs
-        )
+        run.run_on_node(name, text, "corosync.device_certificate", kwargs)
     return uncertified
 
 
@@ -249,6 +243,5 @@ def _finish(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Resul
         raise Stopped(format_message("device-no-quorum", nodes=lost))
     rows = [node.quorum for node in nodes.values()]
     votes = {format_message("votes-of", total=row.get("total"), expected=row.get("expected")) for row in rows}
-    return run.ends(
-        "done" if changed else "already", format_message("device-done", state=text, votes=sorted(votes))
-    )
+    summary = format_message("device-done", state=text, votes=sorted(votes))
+    return run.ends("done" if changed else "already", summary)

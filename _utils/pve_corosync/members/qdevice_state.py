@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
+from collections.abc import Iterator
 
 from pve_corosync import addresses
 from pve_corosync.cluster.cluster import Cluster
@@ -96,32 +97,30 @@ def check_members(view: Topology, active_layouts: list[str]) -> list[Finding]:
     return []
 
 
-def check_device(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[Finding]:
-    """Return the findings on whether this device suits the cluster's votes, name, settings and networks.
+def check_device(view: Topology, layout: Layout, wanted: QuorumDevice) -> Iterator[Finding]:
+    """Yield the findings on whether this device suits the cluster's votes, name, settings and networks.
 
     :func:`check_members` and ``Arbiter.check`` can refuse the device too.
     """
-    findings = []
     name = view.layout.cluster_name
     if len(view.votes) % 2:
         variant = "unjoined" if len(layout.unjoined) % 2 else ""
         details = {"cluster": name, "new": layout.unjoined}
-        findings.append(found("device-odd", variant, nodes=len(view.votes), words=details))
+        yield found("device-odd", variant, nodes=len(view.votes), words=details)
     uneven = [f"{node} {votes}" for node, votes in view.votes.items() if votes != 1]
     if uneven:
-        findings.append(found("device-refused", "votes", words={"uneven": uneven}))
+        yield found("device-refused", "votes", words={"uneven": uneven})
     for reason in _find_start_blockers(view.cluster, build_settings(layout, wanted)):
-        findings.append(found("device-refused", "start", key=reason.key, words={"why": reason.text}))
+        yield found("device-refused", "start", key=reason.key, words={"why": reason.text})
     if not NAME.fullmatch(name):
-        findings.append(found("device-refused", "name", words={"cluster": name}))
+        yield found("device-refused", "name", words={"cluster": name})
     if not wanted.minion:
-        findings += _check_manual_setup(view, layout, wanted)
+        yield from _check_manual_setup(view, layout, wanted)
     if shared := find_shared_network(view, layout, wanted.host):
         is_in_use = addresses.canonical(view.cluster.view.device.get("net.host", "")) == wanted.host
         variant, severity = ("existing", "warning") if is_in_use else ("", "error")
         words = {"host": wanted.host}
-        findings.append(found("device-network", variant, severity=severity, network=shared, words=words))
-    return findings
+        yield found("device-network", variant, severity=severity, network=shared, words=words)
 
 
 def _check_manual_setup(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[Finding]:
@@ -173,9 +172,8 @@ def find_shared_network(view: Topology, layout: Layout, host: str) -> str:
         return ""
     (network,) = networks
     for name, node in view.members.items():
-        _interface, address = node.own.get(
-            addresses.canonical(layout.networks[network].get(name) or ""), ("", "")
-        )
+        listed = addresses.canonical(layout.networks[network].get(name) or "")
+        _interface, address = node.own.get(listed, ("", ""))
         if address and ipaddress.ip_address(host) in ipaddress.ip_interface(address.split("%")[0]).network:
             return network
     return ""

@@ -203,15 +203,9 @@ def build_report(
 
     :param skip: The skipped nodes, which the summary names.
     """
-    ready_nodes = []
-    findings = []
-    for readiness in by_node.values():
-        findings += readiness.find_blockers(force)
-        if not readiness.find_blockers(force):
-            ready_nodes.append(readiness)
-    first = [
-        readiness.node for readiness in sorted(ready_nodes, key=lambda row: (row.hosts_master, row.running))
-    ]
+    findings = [item for readiness in by_node.values() for item in readiness.find_blockers(force)]
+    ready_nodes = [readiness for readiness in by_node.values() if not readiness.find_blockers(force)]
+    first = [row.node for row in sorted(ready_nodes, key=lambda row: (row.hosts_master, row.running))]
     later = [name for name in by_node if name not in first]
     if later:
         key = "ready-some" if first else "ready-no"
@@ -244,7 +238,7 @@ class _RebootChecks(NodeChecks):
         replicas = ReplicaChecks(self.cluster, self.node, self.problems, self.facts.jobs)
         storages = StorageChecks(self.cluster, self.node, self.problems)
         master_guest = guests.check_master(self.master.ids)
-        checks = [
+        results = [
             *self._check_quorum(loss),
             *self._check_writes(),
             guests.check_fencing(loss),
@@ -252,21 +246,18 @@ class _RebootChecks(NodeChecks):
             replicas.check_replication(),
             *storages.check_served_storages(),
             *storages.check_moved_disks(),
-        ]
-        if master_guest:
-            checks.append(master_guest)
-        if ceph := check_ceph(self.node.name, self.facts.ceph, self.problems.get("ceph", "")):
-            checks.append(ceph)
-        checks += [
+            master_guest,
+            check_ceph(self.node.name, self.facts.ceph, self.problems.get("ceph", "")),
             *self._check_next_start(),
             self._check_links(),
             *self._check_networks(),
             self._check_other_work(runs),
         ]
+        checks = tuple(filter(None, results))
         by_hand = guests.list_manual_steps([check.finding for check in checks if check.finding])
         return RebootReadiness(
             self.node.name,
-            tuple(checks),
+            checks,
             len(guests.list_running()),
             bool(master_guest) or self.facts.boot == self.master.boot,
             by_hand,
@@ -294,9 +285,8 @@ class _RebootChecks(NodeChecks):
         if not any(node.quorate for node in self.cluster.answered.values()):
             yield self._fail(subject, "reboot-quorum", "none", **data, away=offline)
         elif loss.losers:
-            yield self._fail(
-                subject, "reboot-quorum", self._classify_quorum_loss(offline), **data, away=offline
-            )
+            variant = self._classify_quorum_loss(offline)
+            yield self._fail(subject, "reboot-quorum", variant, **data, away=offline)
         elif loss.others:
             params = {"nodes": loss.others, "votes": loss.votes, "needed": loss.needed}
             yield Check(subject, format_message("ready-quorum", **params))
@@ -341,21 +331,17 @@ class _RebootChecks(NodeChecks):
         reasons = next_boot.find_rejoin_problems(self.cluster).get(self.node.name, ())
         params = {"layout": self.cluster.layout.name, "in_file": in_file(self.cluster)}
         for reason in reasons:
-            data: dict[str, Any] = {"node": self.node.name, "why": reason.text}
             if not reason.known:
-                finding = found("reboot-unread", "start", remedy=reason.remedy, **data)
+                yield self._fail(subject, "reboot-unread", "start", remedy=reason.remedy, why=reason.text)
             elif reason.key:
-                finding = found(
-                    "reboot-start", "key", words=params | {"key": reason.key}, forceable=False, **data
-                )
+                words = params | {"key": reason.key}
+                yield self._fail(subject, "reboot-start", "key", words, forceable=False, why=reason.text)
             else:
                 # ``force`` can override the finding that the network configuration would not bring an address
                 # back, because the operator may know what else sets the address at boot.
                 forceable = reason.reason == next_boot.ADDRESS
-                finding = found(
-                    "reboot-start", remedy=reason.remedy, words=params, forceable=forceable, **data
-                )
-            yield Check(subject, finding["text"], finding)
+                options: dict[str, Any] = {"remedy": reason.remedy, "forceable": forceable}
+                yield self._fail(subject, "reboot-start", "", params, why=reason.text, **options)
         if not reasons:
             yield Check(subject, format_message("ready-start"))
 
@@ -370,10 +356,9 @@ class _RebootChecks(NodeChecks):
             notes = [item["text"] for item in check_slow_links(self.cluster)]
             return Check("links", "; ".join(notes) or format_message("ready-links", networks=networks))
         down = [f"{network} ({', '.join(map('-'.join, pairs))})" for network, pairs in down_pairs.items()]
-        spare = all(view.connected[pair] for pair in view.pairs)
-        return Check(
-            "links", format_message("ready-links-spare" if spare else "ready-links-down", networks=down)
-        )
+        has_spare = all(view.connected[pair] for pair in view.pairs)
+        key = "ready-links-spare" if has_spare else "ready-links-down"
+        return Check("links", format_message(key, networks=down))
 
     def _check_networks(self) -> Iterator[Check]:
         """Report which services use each network that is down. This never blocks a reboot."""

@@ -28,14 +28,10 @@ class NodeChecks:
     node: Node
     problems: Mapping[str, str]  #: ``{part: error}`` for the unreadable parts of ``corosync.ready_facts``
 
-    @property
-    def minion(self) -> str:
-        return self.cluster.layout.nodes[self.node.name].minion
-
     def _fail(
         self, subject: str, code: str, variant: str = "", params: dict | None = None, **data: Any
     ) -> Check:
-        params = {"minion": self.minion} | (params or {})
+        params = {"minion": self.cluster.layout.minion(self.node.name)} | (params or {})
         finding = found(code, variant, words=params, node=self.node.name, **data)
         return Check(subject, finding["text"], finding)
 

@@ -124,16 +124,14 @@ class GuestChecks(NodeChecks):
 
     def check_fencing(self, loss: Loss | None) -> Check:
         """Check that the reboot does not make a node with armed HA lose quorum, which would reset it."""
-        others = {name: node for name, node in self.cluster.members.items() if name != self.node.name}
-        armed = [name for name, node in others.items() if node.armed]
+        armed = [name for name, node in self.cluster.members.items() if name != self.node.name and node.armed]
         fenced = [name for name in armed if loss is None or name in loss.losers]
         if fenced and self.maintenance:
             return Check("HA", format_message("ready-ha-disarmed", node=self.node.name))
         if fenced:
             return self._fail("HA", "reboot-fence", nodes=fenced)
-        if loss and (
-            unread := [name for name in loss.losers if self.cluster.node(name).ha.get("armed") is None]
-        ):
+        losers = loss.losers if loss else ()
+        if unread := [name for name in losers if self.cluster.node(name).ha.get("armed") is None]:
             return self._fail("HA", "reboot-unread", "watchdog", members=unread)
         return Check("HA", format_message("ready-ha-armed" if armed else "ready-ha-idle", nodes=armed))
 

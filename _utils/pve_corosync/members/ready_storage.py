@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Node
@@ -15,7 +14,6 @@ from pve_corosync.verification.receives import check_moved_disks
 BACKUP_TYPE = "pbs"
 
 
-@dataclass(frozen=True)
 class StorageChecks(NodeChecks):
     """The checks of the rebooting node's storages."""
 

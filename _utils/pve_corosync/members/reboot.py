@@ -302,9 +302,8 @@ def _wait_for_recovery(
     def wait(key: str, seconds: float, items: Callable[[Procedure, str], list[ChecklistItem]]) -> None:
         text = format_message(key, node=node)
         pending = run.wait_for(node, text, seconds, lambda: describe_new_failures(items(run, node)))
-        run.backend.report_progress(
-            format_message("reboot/state" if pending else "reboot/state-good", text=text, left=pending)
-        )
+        state_key = "reboot/state" if pending else "reboot/state-good"
+        run.backend.report_progress(format_message(state_key, text=text, left=pending))
         if pending:
             raise Stopped(format_message("reboot/not-as-before", node=node, seconds=seconds, left=pending))
 

@@ -11,7 +11,6 @@ import contextlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
-from pve_corosync.findings import Finding
 from pve_corosync.members import ceph_reboot, ha_reboot
 from pve_corosync.members.procedure import Procedure, Stopped, stop_on_findings
 from pve_corosync.messages import format_message
@@ -166,11 +165,8 @@ class RebootChanges:
             self.run.backend.report_progress(format_message("reboot/undo-failed", error=exc))
 
     def _name_remaining(self, has_report: bool) -> None:
-        findings: list[Finding] = []
-        for node in sorted(self.maintenance):
-            findings.append(ha_reboot.describe_maintenance(self.run, node))
-        for node, osds in self.noout.items():
-            findings.append(ceph_reboot.describe_noout(self.run, node, osds))
+        findings = [ha_reboot.describe_maintenance(self.run, node) for node in sorted(self.maintenance)]
+        findings += [ceph_reboot.describe_noout(self.run, node, osds) for node, osds in self.noout.items()]
         self.run.add_findings(*findings)
         for item in () if has_report else findings:
             line = format_message("reboot/left", text=item["text"], command=item["command"])

@@ -90,9 +90,8 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     links = [f"{number}: {address}" for number, address in join.links.items()]
     params = {"node": node, "member": join.member, "host": join.host, "links": links}
     guests = run.query_node(join.member, "pvecm.guests")
-    owned = sorted(
-        path.split("/")[-1].removesuffix(".conf") for path in guests if path.startswith(f"{node}/")
-    )
+    own_paths = [path for path in guests if path.startswith(f"{node}/")]
+    owned = sorted(path.split("/")[-1].removesuffix(".conf") for path in own_paths)
     needed = [*join.links.values(), phases.wanted_primary(request.layout)[node]]
     harm, advice = _check_guests(run, join, cluster, owned)
     is_refused = run.refused([*join_harm.check_addresses(request.layout, joining, needed), *harm])
@@ -133,9 +132,8 @@ def _ask_joinable(run: Procedure, node: str, cluster: Cluster) -> tuple[Any, lis
         return None, []
     others = [name for name in run.request.nodes if name != node and cluster.node(name).fresh]
     responses, failures = run.ask([node, *others], "pvecm.joinable", {}, WAIT)
-    return responses.get(node) or failures.get(node), [
-        x for x in others if x in responses and not responses[x]["reasons"]
-    ]
+    empty = [name for name in others if name in responses and not responses[name]["reasons"]]
+    return responses.get(node) or failures.get(node), empty
 
 
 def _choose_host(run: Procedure, join: Join) -> str:
@@ -225,9 +223,8 @@ def _resume(run: Procedure, join: Join) -> bool:
 def _remove_old_entry(run: Procedure, join: Join) -> None:
     """Remove the node's old entry, unless the join overwrites it."""
     if join.old_entry == "delnode":
-        run.run_on_node(
-            join.member, format_message("take-out", node=join.node), "pvecm.delnode", {"name": join.node}
-        )
+        text = format_message("take-out", node=join.node)
+        run.run_on_node(join.member, text, "pvecm.delnode", {"name": join.node})
     run.execute_steps(join.removal, join.others, join.member)
 
 
@@ -248,23 +245,12 @@ def _admit_addresses(run: Procedure, join: Join, cluster: Cluster) -> None:
 
 def _exchange_ssh_keys(run: Procedure, join: Join) -> None:
     """Exchange the SSH keys of the node and the member through Salt: ``pvecm add`` cannot prompt."""
-    node = join.node
-    member = join.member
-    host = join.host
-    node_keys = run.query_node(node, "pvecm.identity")
-    member_keys = run.query_node(member, "pvecm.identity")
-    run.run_on_node(
-        member,
-        format_message("admit", member=member, node=node),
-        "pvecm.admit",
-        {"public": node_keys["public"]},
-    )
-    run.run_on_node(
-        node,
-        format_message("know", node=node, host=host),
-        "pvecm.know",
-        {"host": host, "key": member_keys["host_key"]},
-    )
+    node_keys = run.query_node(join.node, "pvecm.identity")
+    member_keys = run.query_node(join.member, "pvecm.identity")
+    text = format_message("admit", member=join.member, node=join.node)
+    run.run_on_node(join.member, text, "pvecm.admit", {"public": node_keys["public"]})
+    text = format_message("know", node=join.node, host=join.host)
+    run.run_on_node(join.node, text, "pvecm.know", {"host": join.host, "key": member_keys["host_key"]})
 
 
 def _join(run: Procedure, join: Join, text: str) -> None:
@@ -276,9 +262,8 @@ def _join(run: Procedure, join: Join, text: str) -> None:
         if not _has_joined(run, join):
             raise
     else:
-        run.backend.report_progress(
-            format_message("join/done", version=joined["version"], seconds=joined["seconds"])
-        )
+        progress = format_message("join/done", version=joined["version"], seconds=joined["seconds"])
+        run.backend.report_progress(progress)
 
 
 def _has_joined(run: Procedure, join: Join) -> bool:
@@ -378,10 +363,8 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
     run.report.update(describe_request(run.request) | {"checklist": items})
     if checklist.passed(items):
         guests = sorted(cluster.node(node).missing_disks)
-        absent = [
-            item["data"]["value"]
-            for item in join_harm.check_addresses(run.request.layout, cluster.node(node))
-        ]
+        missing_addresses = join_harm.check_addresses(run.request.layout, cluster.node(node))
+        absent = [item["data"]["value"] for item in missing_addresses]
         key = "join/diskless" if guests else "join/no-address" if absent else "join/true"
         summary = format_message(key, node=node, guests=guests, addresses=absent)
         return run.ends("failed" if errors(accepted) else result, summary)
@@ -429,8 +412,5 @@ def _run_checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[Checklis
         return cluster, items, accepted
     seen = next(item["seen"] for item in items if item["item"] == "replication")
     params = {"node": rebuilt, "seen": seen, "replicate": format_command(run.request, "replicate")}
-    return (
-        cluster,
-        other_items,
-        [*warnings, found("rebuild-replication", jobs=sorted(incoming_jobs), words=params)],
-    )
+    warnings.append(found("rebuild-replication", jobs=sorted(incoming_jobs), words=params))
+    return cluster, other_items, warnings

@@ -17,7 +17,7 @@ from pve_corosync.results import Result
 from pve_corosync.run import guest_disks
 
 
-def end_receives(run: Procedure, cluster: Cluster, nodes: Iterable[str], vmids: list[str]) -> bool:
+def end_receives(run: Procedure, nodes: Iterable[str], vmids: list[str]) -> bool:
     """End the replications that some nodes are receiving into the disks of some guests.
 
     Return whether there was any. One whose stream has not begun is ended too, although ZFS does not show it.
@@ -50,7 +50,7 @@ def end_receives_from(run: Procedure, cluster: Cluster, node: str, member: str) 
     targets = get_running_peers(cluster, node)
     vmids = {vmid for target in targets.values() for vmid in target.receiving_guests}
     vmids.update(vmid for vmid, path in read_guest_paths(run, member).items() if path.startswith(f"{node}/"))
-    return end_receives(run, cluster, targets, sorted(vmids))
+    return end_receives(run, targets, sorted(vmids))
 
 
 def end_refused(run: Procedure, has_ended: bool) -> Result:

@@ -73,7 +73,7 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
         return "refused"
     # HA starts the guest of an offline node by itself, whatever this run decides.
     may_start = bool(guest["ha"] and guest["disks"]) and _is_gone(guest["node"], cluster)
-    has_ended = may_start and not test and end_receives(run, cluster, writers, [vmid])
+    has_ended = may_start and not test and end_receives(run, writers, [vmid])
     survey = survey_guests(run.backend, cluster, inventory)
     loss = survey.find_loss(vmid, to)
     node = loss.holder if loss and loss.holder else guest["node"]
@@ -87,9 +87,8 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
         # blocks the recovery.
         if service.earlier == "started" and not (loss.lacking or errors(findings, run.request.force)):
             again = format_recovery(vmid, to, [item["code"] for item in findings])
-            findings += _check_failback(
-                loss, add_needs(run.backend, survey, writers), cluster, writers, again
-            )
+            with_needs = add_needs(run.backend, survey, writers)
+            findings += _check_failback(loss, with_needs, cluster, writers, again)
             findings += _check_prediction(inventory, vmid)
         if run.refused(findings):
             return end_refused(run, has_ended)
@@ -104,7 +103,7 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
     words = (list_words(loss) if loss else {}) | {"guest": vmid, "holder": node, "state": service.earlier}
     is_exposed = not loss and vmid in cluster.node(node).receiving_guests
     if is_exposed and not test:
-        end_receives(run, cluster, [node], [vmid])
+        end_receives(run, [node], [vmid])
     if not loss and not service.is_unfinished:
         if is_exposed:
             result: Result = "test" if test else "done"
@@ -115,7 +114,7 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
         return run.ends("test", format_message(key if loss else "recover/test-resume", **words))
     if loss:
         _move(run, loss, node, service, writers)
-    return _finish(run, cluster, guest, service, loss, words)
+    return _finish(run, guest, service, loss, words | {"minion": cluster.get_minion(node)})
 
 
 def _explain_no_quorum(cluster: Cluster) -> list[Finding]:
@@ -259,9 +258,8 @@ def _check_failback(
         # HA, after the HA requests ``disabled`` and ``ignored``. The command sleeps until the HA manager's
         # next round has dropped the ignored service. Before that, the node's HA agent (LRM) would stop the
         # guest again (``next_state_stopped`` in Manager.pm).
-        start = commands.salt(
-            [cluster.get_minion(holder)], f"cmd.run 'sleep 30 && {program} start {loss.guest}'"
-        )
+        call = f"cmd.run 'sleep 30 && {program} start {loss.guest}'"
+        start = commands.salt([cluster.get_minion(holder)], call)
         words["commands"], words["undo"] = plan_start(service, holder, again, start)
     severity = "error" if move.is_blocked else "warning"
     return [found("recover-failback", variant, severity=severity, guest=loss.guest, words=words)]
@@ -299,7 +297,7 @@ def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, writ
     if loss.guest not in inventory["guests"] or survey.find_loss(loss.guest, holder) != loss:
         raise Stopped(format_message("recover/changed", guest=loss.guest))
     if any(pool["type"] == "zfspool" for pool in loss.pools.values()):
-        end_receives(run, cluster, [holder], [loss.guest])
+        end_receives(run, [holder], [loss.guest])
     if survey.list_receiving(loss.guest, holder):
         _wait_for_zfs(run, cluster, inventory, holder, loss.guest)
     text = format_message("recover/move", **list_words(loss))
@@ -334,12 +332,7 @@ def _wait_for_tasks(run: Procedure, node: str, vmid: str) -> None:
 
 
 def _finish(
-    run: Procedure,
-    cluster: Cluster,
-    guest: GuestRecord,
-    service: _HaService,
-    loss: DiskLoss | None,
-    words: dict,
+    run: Procedure, guest: GuestRecord, service: _HaService, loss: DiskLoss | None, words: dict
 ) -> Result:
     """Restore the guest's requested HA state, or report the command that starts the guest.
 
@@ -361,7 +354,7 @@ def _finish(
         start = format_request(guest["ha"], "started")
     else:
         return run.ends("done", _summarize("recover/done-ha", words))
-    command = commands.salt([cluster.get_minion(words["holder"])], f"cmd.run {shlex.quote(start)}")
+    command = commands.salt([words["minion"]], f"cmd.run {shlex.quote(start)}")
     run.report["next"] = [format_message("recover/start", command=command)]
     return run.ends("done", _summarize(key, words))
 
@@ -442,9 +435,8 @@ class _HaService:
 
     def request(self, state: str) -> None:
         text = format_message("recover/request", service=self.name, state=state)
-        self.run.run_on_node(
-            self.member, text, "pve_guests.request_state", {"guest": self.vmid, "state": state}
-        )
+        call = {"guest": self.vmid, "state": state}
+        self.run.run_on_node(self.member, text, "pve_guests.request_state", call)
 
     def _clear_error(self) -> None:
         if self._read_state() == "error":

@@ -65,14 +65,13 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     Cut off at any point, the same command goes on from there.
     """
     request = run.request
-    layout = request.layout
     force = request.force
     begun = run.backend.elapsed()
     cluster = run.take_over_dead_runs(test, outsider=node)
     if errors(check_removal(request, node, cluster), force) and run.backend.elapsed() > begun + FRESH_S:
         cluster = run.observe_cluster()  # the others had answered before the one that is off was given up
     others = _list_remaining(request, node, cluster)
-    if is_out(layout, node, cluster):  # an earlier removal was cut off, or someone typed pvecm delnode
+    if is_out(request.layout, node, cluster):  # an earlier removal was cut off, or pvecm delnode was typed
         if (cluster.view.qdevice or _drops_device(request)) and not _is_reinstalled(node, cluster):
             run.add_findings(found("remove-keep-off", node=node))
         if test:
@@ -352,6 +351,4 @@ def _advise_on_jobs(node: str, guests: Collection[str], jobs: Collection[str]) -
         names = [name for name in jobs if name.partition("-")[0] == vmid]
         if len(names) == 1:  # among several, it depends on where the guest goes
             lines.append("  " + format_message("delete-job", job=names[0]))
-    if lines:
-        lines.insert(0, format_message("delete-reversed-jobs", node=node))
-    return lines
+    return [format_message("delete-reversed-jobs", node=node), *lines] if lines else []

@@ -173,7 +173,7 @@ def test_findings_on_a_qdevice_match_the_golden_file(written):
     devices.edited(backend, devices.HOST, shared["host"])
     view = topology.Topology(as_cluster(backend.gather()[0], backend.request.layout))
     in_use = replace(backend.request.config.device, **shared)
-    found["shared, in use"] = qdevice_state.check_device(view, backend.request.layout, in_use)
+    found["shared, in use"] = [*qdevice_state.check_device(view, backend.request.layout, in_use)]
     backend = devices.cluster()
     found["no layout"] = qdevice_state.check_members(
         topology.Topology(as_cluster(backend.gather()[0], backend.request.layout)), []
@@ -181,9 +181,9 @@ def test_findings_on_a_qdevice_match_the_golden_file(written):
     view = topology.Topology(
         as_cluster(backend.gather()[0], replace(backend.request.layout, cluster_name="-"))
     )
-    found["odd name"] = qdevice_state.check_device(
-        view, backend.request.layout, backend.request.config.device
-    )
+    found["odd name"] = [
+        *qdevice_state.check_device(view, backend.request.layout, backend.request.config.device)
+    ]
     keep(members_device, found, written)
 
 
