@@ -169,10 +169,8 @@ def _list_suitable_networks(cluster: Cluster, may_share_cards: bool) -> list[str
 
 
 def _list_link_faults(cluster: Cluster, accepted: Collection[str]) -> set[str]:
-    findings = [
-        item for item in all_rules.found_by(link_rules.RULES, cluster) if item["code"] not in accepted
-    ]
-    return {f"{item['code']} {item['data']}" for item in findings if item["severity"] != "info"}
+    faults = [item for item in all_rules.found_by(link_rules.RULES, cluster) if item["severity"] != "info"]
+    return {f"{item['code']} {item['data']}" for item in faults if item["code"] not in accepted}
 
 
 def _is_public(cluster: Cluster, network: str) -> bool:

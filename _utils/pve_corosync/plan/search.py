@@ -219,9 +219,7 @@ class _Problem:
 
     def numbered(self, path: tuple[State, ...]) -> list[Links]:
         """Link maps with real numbers for the temporary links: the free ones, in the order of their use."""
-        used = []
-        for state in path:
-            used += sorted((n for n, _ in state if n < 0), reverse=True)
+        used = [n for state in path for n, _ in sorted(state, reverse=True) if n < 0]
         real = dict(zip(dict.fromkeys(used), self.free))
         return [{real.get(n, n): sig for n, sig in sorted(state, reverse=True)} for state in path]
 
@@ -283,7 +281,7 @@ def align(
     for group in groups:
         if group == main:
             continue
-        steps = _toward(view, group, _agreed(view, main), free, aligned, connected, carries)
+        steps = _toward(view, group, _agreed(view, main), free, aligned)
         if steps is None:
             return None, []
         prelude += [(group, links) for links in steps]
@@ -302,16 +300,10 @@ def _agreed(view: Topology, group: list[str]) -> Links:
 
 
 def _toward(
-    view: Topology,
-    group: list[str],
-    target: Links,
-    free: list[int],
-    aligned: dict[str, Links],
-    connected: Connected,
-    carries: Carries,
+    view: Topology, group: list[str], target: Links, free: list[int], aligned: dict[str, Links]
 ) -> list[Links] | None:
     """The link maps that bring one group to links that fit the main one's; None if there are none."""
-    inner = {p: v for p, v in carries.items() if set(group).issuperset(p)}
+    inner = {p: v for p, v in view.carries.items() if set(group).issuperset(p)}
     mine = {n: view.current[n] for n in group}
     fit = {n: sig for n, sig in target.items() if all(m.get(n, sig) == sig for m in mine.values())}
     others = [links for n, links in aligned.items() if n not in group]
@@ -322,7 +314,7 @@ def _toward(
         known = sorted(address_sets(view.goal, *mine.values()))
         goals += [kept | {free[0]: Signature(addresses)} for addresses in known]
     for wanted in goals:
-        path = search(mine, wanted, {p: connected[p] for p in inner}, inner)
+        path = search(mine, wanted, {p: view.connected[p] for p in inner}, inner)
         if path is not None and _keeps_off(view, group, path, aligned):
             if free and free[0] in wanted:
                 free.pop(0)
@@ -334,10 +326,8 @@ def _keeps_off(view: Topology, group: list[str], path: list[Links], aligned: dic
     """Whether a group that takes these steps meets nobody else before the last one."""
     others = [n for n in view.running if n not in group]
     pairs = [in_order(*pair) for pair in itertools.product(group, others)]
-    for maps in [aligned, *(aligned | dict.fromkeys(group, links) for links in path[:-1])]:
-        if any(_meet(view, pair, maps) for pair in pairs):
-            return False
-    return True
+    stages = [aligned, *(aligned | dict.fromkeys(group, links) for links in path[:-1])]
+    return not any(_meet(view, pair, maps) for maps in stages for pair in pairs)
 
 
 def _meet(view: Topology, pair: Pair, maps: dict[str, Links]) -> set[int]:

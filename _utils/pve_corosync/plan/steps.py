@@ -50,14 +50,12 @@ class Builder:
         the network that carried it before still has a link.
     """
 
-    def __init__(
-        self, view: Topology, base: conf.Document, fast: FastPing | None, escape: Escape, tries_links: bool
-    ) -> None:
+    def __init__(self, view: Topology, fast: FastPing | None, escape: Escape, tries_links: bool) -> None:
         self.aim(view)
         self.escape = escape
         self.unstable = list_unstable_addresses(view)
         self.tries_links = tries_links
-        self.doc = base
+        self.doc = view.cluster.document()
         #: 200 ms interval, 400 ms timeout: a link is up in 0.5 s instead of 2.2 s.
         self.fast = link_timers.allow_for_delay(view, to_conf(FAST_PING if fast is None else fast))
         self.version = view.cluster.last_used_version
@@ -206,11 +204,8 @@ class Builder:
         links = self._get_common_links()
         carrier = self.find_carrier()
         staying = [n for n in self.view.list_working(links) if following.get(n) == links[n]]
-        if (
-            carrier in (None, *address_sets(following))
-            or not staying
-            or any(m != links for m in self.maps.values())
-        ):
+        is_level = all(m == links for m in self.maps.values())
+        if carrier in (None, *address_sets(following)) or not staying or not is_level:
             return
         token = self._compute_token({})
         heir = next(n for n in _rank(self._wanted(following, True, (), token)) if n in staying)
