@@ -100,9 +100,8 @@ class MasterDisk:
 
     def list_foreign_modules(self, present: Deployment) -> list[str]:
         """Return the administrator's modules that have the name of one of this project's."""
-        return sorted(
-            name for name in self.code_names - present.code.keys() if (self.modules / name).exists()
-        )
+        undeployed = self.code_names - present.code.keys()
+        return sorted(name for name in undeployed if (self.modules / name).exists())
 
     def require_access(self) -> None:
         """Raise OSError unless this process may write the served copy and the drop-in."""

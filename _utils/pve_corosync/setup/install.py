@@ -63,9 +63,8 @@ class Setup(MasterChange):
         nodes = self._write_tops(plan) or survey.nodes
         if not self.test:
             self.refresh_pillar()
-        self.findings += check_master_host(
-            locate_master(files.boot_id(), hardware.list_machine_ids(), self._query)
-        )
+        master_host = locate_master(files.boot_id(), hardware.list_machine_ids(), self._query)
+        self.findings += check_master_host(master_host)
         generated = {minion for pillar in plan.pillars for minion in pillar.minions}
         lacks_protection = bool(self.protect) and self._check_protection(nodes, generated)
         for cluster in group_clusters(nodes):
@@ -129,14 +128,12 @@ class Setup(MasterChange):
         for position, backend in enumerate(backends):
             if backend != "roots":
                 listed = self.cli.run("fileserver.file_list", f"backend={backend}", f"saltenv={environment}")
-                yield SharedNames(
-                    backend, sorted(names.intersection(listed)), position < backends.index("roots")
-                )
+                is_in_front = position < backends.index("roots")
+                yield SharedNames(backend, sorted(names.intersection(listed)), is_in_front)
 
     def _query(self, function: str, call: dict[str, Any]) -> dict[str, Any]:
         """Call a function on the nodes that run this release, and return ``{minion: answer}``."""
-        words = [f"{name}={value}" for name, value in call.items()]
-        return self.cli.call([*self.answers], function, *words) if self.answers else {}
+        return self._call_minions([*self.answers], function, call) if self.answers else {}
 
     def _is_current(self, answer: Any) -> bool:
         return isinstance(answer, dict) and answer.get("facts", {}).get("code", {}).get("core") == self.code

@@ -127,9 +127,8 @@ def format_top(top: Top) -> list[str]:
     """Return the lines of a top file."""
     lines = []
     for environment, entries in top.items():
-        lines.append(
-            f"{environment}:" if re.fullmatch(r"[a-z][\w./-]*", environment) else f"{environment!r}:"
-        )
+        is_plain = re.fullmatch(r"[a-z][\w./-]*", environment)
+        lines.append(f"{environment}:" if is_plain else f"{environment!r}:")
         for pattern, names in entries.items():
             lines += ["  '{}':".format(pattern.replace("'", "''")), *(f"    - {name}" for name in names)]
     return lines
@@ -153,12 +152,11 @@ def _check_shared_names(shared: Sequence[SharedNames]) -> Iterator[Finding]:
 def _check_identities(clusters: Sequence[ClusterSurvey]) -> None:
     """Refuse if two clusters would be taken for one: they share their name, or a pillar."""
     for cluster in clusters:
+        own_pillars = [node.pillar for node in cluster.nodes if cluster.is_named_in(node.pillar)]
         for other in (other for other in clusters if other is not cluster):
             if other.name == cluster.name:
                 raise RunError(found("setup-node", "namesake", cluster=cluster.name, minions=other.minions))
-            if any(
-                cluster.is_named_in(node.pillar) and other.is_named_in(node.pillar) for node in cluster.nodes
-            ):
+            if any(other.is_named_in(pillar) for pillar in own_pillars):
                 raise RunError(found("setup-node", "merged", minions=cluster.minions, cluster=other.name))
         for node in cluster.list_lacking():
             if read_cluster_name(node.pillar) == cluster.name:
@@ -233,18 +231,19 @@ def _plan_pillar(plan: SetupPlan, survey: MasterSurvey, cluster: ClusterSurvey) 
     # If some minions are offline and the master may manage another cluster, they may belong to that cluster.
     # The top file entry then lists this cluster's minions by name, in place of setup's target.
     pattern = _choose_pattern(survey, cluster.nodes, bool(survey.offline and (others or sls != "corosync")))
+    exclusion = f"and not {enclose(pattern)}"
     top = _get_own_top(plan, environment)
     # Ask the administrator for the edit if setup may not write the top file. Ask also if the nodes get
     # another cluster's pillar from an entry outside setup's own top file, because setup cannot exclude them
     # from that entry.
     if top is None or not environment.top or (others and name not in (environment.own_top or ())):
-        words = {"exclusion": f"and not {enclose(pattern)}", "others": others, "minions": cluster.minions}
+        words = {"exclusion": exclusion, "others": others, "minions": cluster.minions}
         case = "foreign" if others else ""
         plan.findings.append(_ask_for_top(PILLAR_ROOTS, environment, {name: {pattern: [sls]}}, case, words))
         plan.lacks_pillar = True
         return
     if others:
-        top[name] = {f"{enclose(old)} and not {enclose(pattern)}": rows for old, rows in top[name].items()}
+        top = top | {name: {f"{enclose(old)} {exclusion}": rows for old, rows in top[name].items()}}
     plan.tops[environment.top] = _add_entry(top, name, pattern, [sls])
     plan.given_pillar += cluster.minions
 
@@ -301,9 +300,8 @@ def _choose_pattern(survey: MasterSurvey, nodes: Sequence[NodeSurvey], is_exact:
 
 
 def _get_own_top(plan: SetupPlan, environment: Environment) -> Top | None:
-    """Return a copy of the top file with the entries planned so far; None if setup may not write it."""
-    top = plan.tops.get(environment.top, environment.own_top) if environment.top else None
-    return None if top is None else dict(top)
+    """Return the top file with the entries planned so far; None if setup may not write it."""
+    return plan.tops.get(environment.top, environment.own_top) if environment.top else None
 
 
 def _add_entry(top: Top, environment: str, pattern: str, names: Sequence[str]) -> Top:

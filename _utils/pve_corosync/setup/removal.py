@@ -65,9 +65,8 @@ class Removal(MasterChange):
             _require_unassigned(self.survey_nodes())
         self._clean_nodes(timed)
         self._delete(pillar_files)
-        self.announce(
-            format_message("setup/delete", path=[str(self.disk.link.parent), str(self.disk.drop_in)])
-        )
+        own_paths = [str(self.disk.link.parent), str(self.disk.drop_in)]
+        self.announce(format_message("setup/delete", path=own_paths))
         if self.announce(format_message("setup/restart")):
             self.deploy(Deployment())
             self.site.drop_record()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import json
 import re
 from collections.abc import Mapping
@@ -125,7 +124,7 @@ class SiteFiles:
 
     def create(self, path: Path, text: str) -> None:
         """Write a pillar or top file, and record its digest, so that the removal can detect an edit."""
-        record = self._read_record() | {str(path): _digest(text.encode())}
+        record = self._read_record() | {str(path): files.sha256(text.encode())}
         files.replace(str(self.record), json.dumps(record).encode())
         path.parent.mkdir(parents=True, exist_ok=True)
         files.replace(str(path), text.encode())
@@ -137,7 +136,7 @@ class SiteFiles:
     def list_unedited(self) -> list[Path]:
         """Return the files that setup has created, and that nobody has changed since."""
         record = self._read_record()
-        return [Path(path) for path, digest in record.items() if _digest(files.read(path) or b"") == digest]
+        return [Path(path) for path in record if files.sha256(files.read(path) or b"") == record[path]]
 
     def drop_record(self) -> None:
         """Delete the record of the files that setup has created, and its folder if that is empty then."""
@@ -149,7 +148,3 @@ class SiteFiles:
     def _read_record(self) -> dict[str, str]:
         record = files.read_json(str(self.record))
         return record if isinstance(record, dict) else {}
-
-
-def _digest(data: bytes) -> str:
-    return hashlib.sha256(data).hexdigest()
