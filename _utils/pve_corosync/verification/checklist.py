@@ -60,15 +60,14 @@ class World:
         self.layout = cluster.layout
         self.links = cluster.links
         layout = cluster.layout
-        nodes = cluster.nodes
         self.names = [name for name in layout.nodes if name not in cluster.skip]
-        self.here = [nodes[name] for name in self.names if name in nodes]
-        away = self.away = [name for name in self.names if name not in nodes]
+        self.here = [cluster.nodes[name] for name in self.names if name in cluster.nodes]
+        self.away = [name for name in self.names if name not in cluster.nodes]
         #: what every item has of the nodes without facts
         errors = {name: error.text for name, error in cluster.refusals.items()}
-        self.unread = [f"{name}: {errors.get(name, 'no answer')}" for name in away]
+        self.unread = [f"{name}: {errors.get(name, 'no answer')}" for name in self.away]
         #: those of them that did not answer at all
-        self.unasked = [name for name in away if name not in cluster.refusals]
+        self.unasked = [name for name in self.away if name not in cluster.refusals]
         self.primary = phases.wanted_primary(layout, cluster.skip)
         unmounted = phases.without_etc_pve(cluster)
         #: the same without nodes that lack /etc/pve: one item names these, and all that follows is open there
@@ -172,9 +171,8 @@ def _accepted(item: ChecklistItem, seen: str) -> ChecklistItem:
 
 def etc_pve_warnings(cluster: Cluster, unmounted: Collection[str]) -> list[Finding]:
     """Return the warnings on nodes without ``/etc/pve``."""
-    return [
-        item | {"severity": "warning"} for item in nodes.pmxcfs(cluster) if item["data"]["node"] in unmounted
-    ]
+    findings = [item for item in nodes.pmxcfs(cluster) if item["data"]["node"] in unmounted]
+    return [item | {"severity": "warning"} for item in findings]
 
 
 def passed(rows: list[ChecklistItem]) -> bool:
@@ -223,11 +221,8 @@ def each(
                     why = "; ".join(faults)
                 if why:
                     bad[node.name] = f"{node.name}: {why}"
-            seen = (
-                "; ".join([*world.unread, *bad.values()])
-                or (but and but(world))
-                or f"ok on {len(world.names)} nodes"
-            )
+            problems = "; ".join([*world.unread, *bad.values()])
+            seen = problems or (but and but(world)) or f"ok on {len(world.names)} nodes"
             want = expected if isinstance(expected, str) else expected(world)
             return Seen(not (bad or world.unread) and bool(world.names), seen, want, bad)
 
@@ -288,9 +283,7 @@ def _answers(world: World) -> Seen:
 def _links_connected(world: World) -> Seen:
     down = [f"link {number} {one}->{two}" for number, one, two in world.cluster.not_connected()]
     total = len(world.links) * len(world.names) * (len(world.names) - 1)
-    seen = list(world.unread)
-    if down:
-        seen.insert(0, f"not connected: {_join(down)}")
+    seen = [f"not connected: {_join(down)}", *world.unread] if down else world.unread
     want = f"{total} directions connected ({len(world.links)} links)"
     return Seen(not down and not world.unread, "; ".join(seen) or f"{total} connected", want, down)
 
@@ -474,20 +467,20 @@ def has_failed_before_join(cluster: Cluster, source: str, name: str, job: dict[s
     return bool(_has_failed(job) and joined and tried and tried < joined)
 
 
-def select_failed_jobs(world: World, node: Node, jobs: dict[str, dict]) -> dict[str, dict]:
+def select_failed_jobs(world: World, node: Node) -> dict[str, dict]:
     """Return the enabled jobs of a node that have failed, except those that must not or cannot run."""
     return {
         job: row
-        for job, row in sorted(jobs.items())
+        for job, row in sorted((node.exit.get("jobs") or {}).items())
         if _has_failed(row) and not has_failed_before_join(world.cluster, node.name, job, row)
         if not _lost(world, row) and job.partition("-")[0] not in node.missing_disks
     }
 
 
 @each("replication", "every enabled job ran well", "jobs", _remarkable_jobs)
-def _replication(world: World, node: Node, jobs: Any) -> Iterable[str]:
+def _replication(world: World, node: Node, _jobs: Any) -> Iterable[str]:
     yield from (describe_hanging_job(node, stall) for stall in list_hanging_jobs(node))
-    for job, row in select_failed_jobs(world, node, jobs).items():
+    for job, row in select_failed_jobs(world, node).items():
         state = row["state"]
         failed = row["fail_count"]
         where = f"job {job} to {row['target']}"

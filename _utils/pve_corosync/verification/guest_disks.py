@@ -59,9 +59,8 @@ def describe_loss(loss: DiskLoss) -> Finding:
         "replica": loss.holder,
         "age_s": compute_age(loss.held, loss.now),
     }
-    return found(
-        "guest-disks-missing", variant, command="" if variant else words["recover"], words=words, **data
-    )
+    command = "" if variant else words["recover"]
+    return found("guest-disks-missing", variant, command=command, words=words, **data)
 
 
 def list_words(loss: DiskLoss) -> dict[str, Any]:

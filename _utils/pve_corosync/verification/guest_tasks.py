@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 
 
-def check_guest_tasks(cluster: Cluster) -> list[Finding]:
-    """Return warnings on what interrupted tasks and upgrades have left on the members.
+def check_guest_tasks(cluster: Cluster) -> Iterator[Finding]:
+    """Yield warnings on what interrupted tasks and upgrades have left on the members.
 
     These are half-written volumes, guest locks without a task, guests that are off because /etc/pve went away
     while their node was starting them, and packages whose installation is unfinished.
     """
-    findings = []
     for name, node in cluster.members.items():
-        findings += [found("volume-partial", node=name, volume=volume) for volume in node.partial_volumes]
-        findings += [
-            found("volume-partial", "replica", node=name, guest=vmid) for vmid in node.spoiled_replicas
-        ]
+        for volume in node.partial_volumes:
+            yield found("volume-partial", node=name, volume=volume)
+        for vmid in node.spoiled_replicas:
+            yield found("volume-partial", "replica", node=name, guest=vmid)
         leftovers = node.interrupted_guests
         for guest, program in (leftovers.get("locked") or {}).items():
             if not _may_be_migrating(cluster, guest):
@@ -25,9 +26,7 @@ def check_guest_tasks(cluster: Cluster) -> list[Finding]:
                 # task resumes neither (``phase3_cleanup`` in PVE/QemuMigrate.pm).
                 may_be_frozen = guest in (leftovers.get("running") or ())
                 case = "frozen" if may_be_frozen else program
-                findings.append(
-                    found("guest-locked", case, node=name, guest=guest, may_be_frozen=may_be_frozen)
-                )
+                yield found("guest-locked", case, node=name, guest=guest, may_be_frozen=may_be_frozen)
         for guest, row in (leftovers.get("stale_locks") or {}).items():
             lock = row["lock"]
             case = f"{row['program']}-snapshot" if lock.startswith("snapshot") else row["program"]
@@ -35,14 +34,11 @@ def check_guest_tasks(cluster: Cluster) -> list[Finding]:
             # source VM (PVE/API2/Qemu.pm).
             if (case, lock) == ("qm", "clone"):
                 case = "qm-clone"
-            findings.append(found("guest-lock-stale", case, node=name, guest=guest, lock=lock))
+            yield found("guest-lock-stale", case, node=name, guest=guest, lock=lock)
         if packages := node.exit.get("unfinished_packages"):
-            findings.append(report_unfinished_packages(name, packages))
+            yield report_unfinished_packages(name, packages)
         if guests := leftovers.get("unstarted"):
-            findings.append(
-                found("guests-not-started", node=name, guests=guests, words={"ids": ",".join(guests)})
-            )
-    return findings
+            yield found("guests-not-started", node=name, guests=guests, words={"ids": ",".join(guests)})
 
 
 def report_unfinished_packages(node: str, packages: list[str]) -> Finding:

@@ -64,11 +64,8 @@ def measure_recovery(rounds: list[Round]) -> dict[str, float]:
                 for outcome in finished
                 if key in outcome["seconds"]
             ]
-            if (
-                times
-                and len(times) == len(finished)
-                and (key not in since or measure_quorum_loss([step_round]))
-            ):
+            is_on_all_nodes = times and len(times) == len(finished)
+            if is_on_all_nodes and (key not in since or measure_quorum_loss([step_round])):
                 since[key] = max(times)
     return since
 
@@ -97,9 +94,7 @@ def find_stably_quorate(cluster: Cluster, partitions: list[list[str]]) -> set[st
     :param partitions: The plan's groups of nodes that reach each other over working links.
     """
     count = len(cluster.answered) + len(cluster.without_facts)
-    sees = {}
-    for group in partitions:
-        sees.update(dict.fromkeys(group, len(group)))
+    sees = {name: len(group) for group in partitions for name in group}
     return {
         name
         for name, node in cluster.answered.items()

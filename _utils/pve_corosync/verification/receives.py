@@ -62,10 +62,8 @@ def _report_half_written(
     data: dict[str, Any] = {"node": node, "guest": stall["guest"], "volumes": [*disks]}
     if not all(disks.values()):
         return found(HALF_WRITTEN, "no-snapshot", **data)
-    command = _format_call(
-        cluster, node, f"pvesr.end_stalled roll_back={shlex.quote(stall['guest'])}", console
-    )
-    return found(HALF_WRITTEN, command=command, **data)
+    call = f"pvesr.end_stalled roll_back={shlex.quote(stall['guest'])}"
+    return found(HALF_WRITTEN, command=_format_call(cluster, node, call, console), **data)
 
 
 def check_moved_disks(cluster: Cluster, node: str, console: commands.Console | None = None) -> list[Finding]:

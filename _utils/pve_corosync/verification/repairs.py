@@ -58,12 +58,8 @@ def _advise_on_ha(world: World, node: Node) -> list[str]:
     minion = world.layout.minion(node.name)
     disabled = ha["facts"].get("disabled") or ()
     if stopped := find_missing_units(ha["facts"]):
-        return [
-            format_message(
-                "by-hand/ha-enable" if unit in disabled else "by-hand/ha-unit", minion=minion, unit=unit
-            )
-            for unit in stopped
-        ]
+        keys = {unit: "by-hand/ha-enable" if unit in disabled else "by-hand/ha-unit" for unit in stopped}
+        return [format_message(key, minion=minion, unit=unit) for unit, key in keys.items()]
     return [format_message("by-hand/ha-arm", minion=world.layout.minion(world.here[0].name))]
 
 
@@ -107,7 +103,7 @@ def _advise_on_replication(world: World, node: Node) -> list[str]:
         describe_failed_job(world.layout, node.name, name, job, job["state"], diverged.get(name))["remedy"]
         if job["state"] not in ("OK", "SYNCING") and is_job_broken(job["state"])
         else format_message("by-hand/replication", command=command)
-        for name, job in select_failed_jobs(world, node, node.exit.get("jobs") or {}).items()
+        for name, job in select_failed_jobs(world, node).items()
     ]
 
 
@@ -171,7 +167,7 @@ def _report_waiting_jobs(world: World) -> list[Finding]:
     for node in world.here:
         if list_hanging_jobs(node):
             return []
-        for name, job in select_failed_jobs(world, node, node.exit.get("jobs") or {}).items():
+        for name, job in select_failed_jobs(world, node).items():
             due = job.get("next_sync")
             if not due or job["state"] in ("OK", "SYNCING") or is_job_broken(job["state"]):
                 return []
@@ -185,9 +181,8 @@ def _describe_next_try(due: str) -> str:
 
     :param due: The job's next run as ``pvesr status`` prints it: ``pending``, or the date and time.
     """
-    return format_message(
-        "next-try/pending" if due == "pending" else "next-try/at", time=due.partition("_")[2]
-    )
+    key = "next-try/pending" if due == "pending" else "next-try/at"
+    return format_message(key, time=due.partition("_")[2])
 
 
 def summarize(items: list[ChecklistItem], warnings: list[Finding]) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
@@ -28,7 +28,7 @@ def check_stalls(cluster: Cluster) -> list[Finding]:
             command = format_end_receives(cluster, name) if is_under_guest else _choose_command(cluster)
             findings.append(found("replication-hangs", command=command, words=words, node=name, **stall))
         findings += report_tasks(name, node.stalls)
-    return findings + check_guest_tasks(cluster)
+    return [*findings, *check_guest_tasks(cluster)]
 
 
 def list_hanging_jobs(node: Node) -> list[Stall]:
@@ -40,9 +40,8 @@ def describe_hanging_job(node: Node, stall: Stall) -> str:
     jobs = node.exit.get("jobs") or {}
     waiting = [job for job, row in sorted(jobs.items()) if row["enabled"] and job != stall["job"]]
     key = "stall/send/others" if stall["kind"] == "send" and waiting else f"stall/{stall['kind']}"
-    return format_message(
-        key, why=format_message(f"stall/{stall['cause']}", **stall), waiting=waiting, **stall
-    )
+    why = format_message(f"stall/{stall['cause']}", **stall)
+    return format_message(key, why=why, waiting=waiting, **stall)
 
 
 def name_import(stall: Stall) -> str:
@@ -70,13 +69,12 @@ def report_tasks(node: str, stalls: Iterable[Stall]) -> list[Finding]:
     return [_report_task(node, stall) for stall in stalls if stall["task"]]
 
 
-def report_migrations(node: str, migrations: Iterable[Migration], layout: Layout) -> list[Finding]:
-    """Return a warning for each migration from a node that still uses a network which the layout has left.
+def report_migrations(node: str, migrations: Iterable[Migration], layout: Layout) -> Iterator[Finding]:
+    """Yield a warning for each migration from a node that still uses a network which the layout has left.
 
     A migration keeps the address that it began with. Between two of its connections that address is not
     known, so it may be on any of those networks.
     """
-    findings = []
     for row in migrations:
         left = {*layout.abandoned_addresses}.intersection(row["addresses"] or layout.abandoned_addresses)
         networks = [
@@ -84,10 +82,7 @@ def report_migrations(node: str, migrations: Iterable[Migration], layout: Layout
         ]
         if networks:
             case = "" if row["addresses"] else "unknown"
-            findings.append(
-                found(OLD_NETWORK, case, node=node, guest=row["guest"], task=row["task"], networks=networks)
-            )
-    return findings
+            yield found(OLD_NETWORK, case, node=node, guest=row["guest"], task=row["task"], networks=networks)
 
 
 def _report_task(node: str, stall: Stall) -> Finding:

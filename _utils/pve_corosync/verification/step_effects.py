@@ -205,9 +205,8 @@ def derive_outcome(name: str, step: Step, facts: dict, phase: str = "") -> StepO
         "writable": node.pmxcfs.get("writable"),
         "file_version": node.copies["local"].version,
     }
-    outcome["missing"] = list(
-        dict.fromkeys(lacks + _find_lacking_evidence(name, step, outcome["seen"], phase))
-    )
+    lacks += _find_lacking_evidence(name, step, outcome["seen"], phase)
+    outcome["missing"] = list(dict.fromkeys(lacks))
     outcome["ok"] = not outcome["missing"]
     return outcome
 
