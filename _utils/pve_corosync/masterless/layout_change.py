@@ -184,18 +184,7 @@ def roll_back(run: NodeRun, target: RollbackTarget) -> None:
     request = replace(run.request, has_blocked_links=True)
     way = NodeRun(build_rollback_request(request, target, run.step_back.stopped), run.backend)
     way.jid = f"{run.jid}{BACK}"
-    Rollback(run).carry_out(target, way, lambda: _attempt_rollback(way))
-
-
-def _attempt_rollback(way: NodeRun) -> Result:
-    """Execute a rollback through the cluster file, and release the write guards if it succeeds.
-
-    :param way: The run to the previous links.
-    """
-    result = _plan_and_execute(way, way.refresh_facts())
-    if is_success(result):
-        write_guards.release_guards(way.backend, way.observed)
-    return result
+    Rollback(run).carry_out(target, way, lambda: _plan_and_execute(way, way.refresh_facts()))
 
 
 def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:

@@ -184,10 +184,7 @@ def _roll_back(run: LayoutRun, rollback: Rollback, target: RollbackTarget) -> No
 def _attempt_rollback(way: LayoutRun, failed: LayoutRun) -> Result:
     """Carry out the run that undoes a failed one."""
     findings = way.refresh_facts(_reuse_evidence(failed), frozenset({failed.jid, f"{failed.jid}{AGAIN}"}))
-    result = attempt(way, Rollback(way, wanted=False), findings)
-    if is_success(result):
-        write_guards.release_guards(way.backend, way.observed)
-    return result
+    return attempt(way, Rollback(way, wanted=False), findings)
 
 
 # -- between two attempts ------------------------------------------------------------------------------------

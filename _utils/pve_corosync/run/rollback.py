@@ -30,7 +30,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import cached_property
-from typing import Any, TypeVar
+from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.ha import list_armed_nodes
@@ -40,7 +40,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.backup_choice import BackupPolicy
 from pve_corosync.plan.plan import Plan
-from pve_corosync.plan.request import Request
+from pve_corosync.plan.request import Request, RequestT
 from pve_corosync.plan.rollback_target import RollbackTarget, find_rollback_target, is_running
 from pve_corosync.plan.rounds import compute_step_timeout
 from pve_corosync.report import Confirmation, Report
@@ -54,8 +54,6 @@ from pve_corosync.verification import quorum_history, step_effects
 #: seconds added to the master's longest wait for a step. A node that gets no new step for the sum considers
 #: the master lost.
 RESERVE_S = 10.0
-
-AnyRequest = TypeVar("AnyRequest", bound=Request)
 
 
 class Rollback:
@@ -175,7 +173,7 @@ class Rollback:
     def carry_out(
         self, target: RollbackTarget, rollback_run: LayoutRun, attempt: Callable[[], Result]
     ) -> None:
-        """Run the rollback, and add its outcome to the report of the failed run.
+        """Run the rollback, release the write guards if it succeeds, and add its outcome to the run's report.
 
         The failed run stays failed even if the rollback succeeds, because its layout is not reached.
 
@@ -192,6 +190,8 @@ class Rollback:
         rollback_run.by = run.by
         rollback_run.previous_record = run.previous_record
         result = attempt()
+        if is_success(result):
+            write_guards.release_guards(run.backend, rollback_run.observed)
         run.observed = rollback_run.observed
         run.still_disarmed = run.still_disarmed + rollback_run.still_disarmed
         if rollback_run.staged:
@@ -302,8 +302,8 @@ def describe_target(target: RollbackTarget) -> str:
 
 
 def build_rollback_request(
-    request: AnyRequest, target: RollbackTarget, stopped: Sequence[str] = ()
-) -> AnyRequest:
+    request: RequestT, target: RollbackTarget, stopped: Sequence[str] = ()
+) -> RequestT:
     """Return a copy of a run's request that leads to the rollback's target, and keeps no backup link.
 
     :param stopped: The nodes that have stepped back.
@@ -313,7 +313,7 @@ def build_rollback_request(
     return request.with_layout(target.layout)
 
 
-def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate: bool) -> str:
+def decide_rollback(pending: dict, now: float, lock: dict | None, quorate: bool) -> str:
     """Return what a node does after its rollback timer has fired: ``go``, ``wait`` or ``done``.
 
     ``go`` means roll back now, ``wait`` means ask again later, and ``done`` means that no rollback is needed
@@ -326,15 +326,13 @@ def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate
     If the master is lost, the node rolls back only if it has lost quorum or the change required a
     confirmation. Otherwise the answer is ``wait``: the change stays as it is, and the next run resumes it.
 
-    :param pending: The record of the node's rollback timer (``node.systemd_timer``), or None. Its ``txn`` is
+    :param pending: The record of the node's rollback timer (``node.systemd_timer``). Its ``txn`` is
         the ID of the run, ``quorate`` says whether the node had quorum before the change, and ``quiet`` is
         the number of seconds without a step after which the master counts as lost.
     :param now: The current time, in seconds since the epoch.
     :param lock: The lock that a run holds on this node (``node.runs.holder``), or None. Every step renews it.
     :param quorate: Whether this node has quorum now.
     """
-    if not pending:  # the rollback has been cancelled
-        return "done"
     if pending.get("due"):
         return "go"
     if not lock or lock["txn"] != pending["txn"]:

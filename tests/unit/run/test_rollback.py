@@ -567,7 +567,6 @@ RUN = {"txn": "r1", "until": 1900.0, "ttl": 900.0}  # renewed at 1000
 @pytest.mark.parametrize(
     "record, now, holder, quorate, verdict",
     [
-        (None, 1100, RUN, False, "done"),
         (RECORD, 1059, RUN, False, "wait"),
         (RECORD, 1061, RUN, False, "go"),
         (RECORD, 1061, RUN, True, "wait"),
