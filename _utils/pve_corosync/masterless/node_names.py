@@ -174,8 +174,6 @@ class _Peers:
         request = self.run.request
         failed = {*self.problems, *self.pending} - (self.changed if phase == SERVICES else set())
         nodes = [name for name in self.asked if name not in failed]
-        if not nodes:
-            return
         call = {"layout": request.layout.name, "skip": request.skip, "force": request.force, "phase": phase}
         reports, unreached = self.run.ask(nodes, "corosync.follow_phase", call, PEER_TIMEOUT_S)
         (self.pending if request.console.over_ssh else self.problems).update(unreached)

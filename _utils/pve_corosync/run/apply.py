@@ -16,7 +16,7 @@ from pve_corosync.api.settings import build_facts_call, compute_facts_timeout
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.response_schemas import FACTS, checked
+from pve_corosync.cluster.response_schemas import FACTS
 from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import format_message
 from pve_corosync.plan.backup_choice import BackupPolicy
@@ -372,12 +372,10 @@ def _update_skipped(run: LayoutRun, last: Step) -> list[str]:
 def _late_nodes(run: LayoutRun) -> list[Node]:
     """Return nodes that were skipped for this run, and not waited for, as they are now."""
     typed = set(run.request.skip) - set(run.request.config.skip) - set(run.observed.answered)
-    if not typed:
-        return []
     wait = run.settings["gather_timeout"]
-    good = run.ask(sorted(typed), "corosync.facts", {"timeout": compute_facts_timeout(wait)}, wait)[0]
-    facts = {name: checked(value, FACTS)[0] for name, value in good.items()}
-    return [Node(name, value) for name, value in facts.items() if value]
+    call = {"timeout": compute_facts_timeout(wait)}
+    answers = run.ask(sorted(typed), "corosync.facts", call, wait, form=FACTS)[0]
+    return [Node(name, facts) for name, facts in answers.items() if facts]
 
 
 def _write_file(run: LayoutRun, last: Step, nodes: list[str]) -> list[str]:

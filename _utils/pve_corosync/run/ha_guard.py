@@ -188,7 +188,7 @@ class HaGuard:
         # a module that was never synced to a node fails there, too: only one without the program has no HA
         call = {"cmd": "ha-manager"}
         wait = self.run.settings["gather_timeout"]
-        there = self.run.ask(list(bad), "cmd.has_exec", call, wait)[0] if bad else {}
+        there = self.run.ask(list(bad), "cmd.has_exec", call, wait)[0]
         return good | {name: dict(NO_HA) if there.get(name) is False else None for name in bad}
 
     def _carry_out(self, entry: dict) -> dict[str, str]:

@@ -12,7 +12,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan.broken_pillar import check_copies, is_urgent
 from pve_corosync.plan.request import Request
-from pve_corosync.run.backend import MasterBackend, RunBackend, ask_nodes
+from pve_corosync.run.backend import MasterBackend, RunBackend
 from pve_corosync.run.run import Run
 from pve_corosync.run.survey import complete_facts
 
@@ -92,10 +92,7 @@ def find_conflict(run: Run) -> list[Finding]:
     observed = refresh_pillars(run)
     differing = _list_differing(run.report["findings"])
     nodes = [name for name in differing if observed and observed.answered[name].pillar]
-    wait = run.settings["phase_timeout"]
-    answers, errors = ask_nodes(
-        run.backend, nodes, "corosync.fleet_facts", {"brief": True}, wait, LAST_PILLAR
-    )
+    answers, errors = run.ask(nodes, "corosync.fleet_facts", {"brief": True}, form=LAST_PILLAR)
     copies = {name: answer["pillar"] for name, answer in answers.items()}
     unknown = []
     for name, error in errors.items():
