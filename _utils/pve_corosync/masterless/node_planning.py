@@ -79,14 +79,8 @@ def diagnose_contradiction(request: NodeRequest, observed: Cluster) -> Verdict |
     nodes = rejoin.list_contradicting(Topology(request.view(observed)))
     if not nodes:
         return None
-    return {
-        "kind": "no-quorum",
-        "ok": False,
-        "text": format_message("contradiction", cluster=request.layout.cluster_name, nodes=nodes),
-        "command": request.console.command(commands.REJOIN, nodes),
-        "also": [],
-        "on": request.console.list_consoles(nodes),
-    }
+    text = format_message("contradiction", cluster=request.layout.cluster_name, nodes=nodes)
+    return _build_verdict(request, "no-quorum", text, request.console.command(commands.REJOIN, nodes), nodes)
 
 
 def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cluster) -> Verdict | None:
@@ -103,11 +97,11 @@ def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cl
         return None
     finished = [name for name in request.nodes if name not in pending]
     key = "turn-of/whole" if request.get_local_node(observed).quorate else "turn-of"
-    return {
-        "kind": "waiting",
-        "ok": False,
-        "text": format_message(key, done=finished, left=pending),
-        "command": format_console_move(request, pending),
-        "also": [],
-        "on": request.console.list_consoles(pending),
-    }
+    text = format_message(key, done=finished, left=pending)
+    return _build_verdict(request, "waiting", text, format_console_move(request, pending), pending)
+
+
+def _build_verdict(request: NodeRequest, kind: str, text: str, command: str, nodes: list[str]) -> Verdict:
+    """Return a verdict whose command must be typed on these nodes."""
+    consoles = request.console.list_consoles(nodes)
+    return {"kind": kind, "ok": False, "text": text, "command": command, "also": [], "on": consoles}

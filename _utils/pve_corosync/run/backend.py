@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager
 from typing import Any, Protocol
@@ -37,6 +38,11 @@ def ask_nodes(
     """
     names = [*nodes]
     return phases.values(names, backend.call_nodes(names, function, kwarg, wait) if names else {}, form)
+
+
+def encode_request(**request: object) -> dict[str, str]:
+    """Return the arguments of a call as its one ``request``: in hexadecimal, as they may travel over SSH."""
+    return {"request": json.dumps(request).encode().hex()}
 
 
 class RunBackend(Protocol):

@@ -7,6 +7,7 @@ from pve_corosync.cluster.networks import substitutes
 from pve_corosync.cluster.networks.network_usage import find_usage
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.plan.request import Request
+from pve_corosync.run.logins import list_logins
 from pve_corosync.run.run import Run
 
 CODE = "substitute-closed"
@@ -52,10 +53,4 @@ def _passes_ssh(run: Run, addresses: dict[str, str]) -> bool:
     """Return whether every node can reach every other node by SSH at these addresses."""
     nodes = run.request.nodes
     staged, problems = run.stage([], nodes, rehearsal={name: addresses[name] for name in nodes})
-    if problems:
-        return False
-    for row in staged.values():
-        errors_by_peer = row.get("ssh") or {}
-        if any(errors_by_peer.values()):
-            return False
-    return True
+    return not problems and not any(list_logins(staged).values())

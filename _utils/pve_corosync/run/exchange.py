@@ -73,11 +73,16 @@ def measure_networks(
     }
     call = {"txn": backend.jid or "status", "links": links, "seconds": seconds}
     responses = backend.call_nodes(nodes, "pve_probe.links", call, seconds + GRACE_S)
-    for node, response in responses.items():
-        answer, _error = response_schemas.checked(response.get("return"), response_schemas.EXCHANGED)
+    return record_answers(observed, networks, {name: row.get("return") for name, row in responses.items()})
+
+
+def record_answers(cluster: Cluster, networks: dict[str, dict[str, str]], answers: dict[str, Any]) -> Cluster:
+    """Return the cluster with the valid ones of ``{node: its answer to pve_probe.links}``."""
+    for node, value in answers.items():
+        answer, _error = response_schemas.checked(value, response_schemas.EXCHANGED)
         for name, result in (answer["links"] if answer else {}).items():
-            observed = record_exchange(observed, networks.get(name, {}), {node: result})
-    return observed
+            cluster = record_exchange(cluster, networks.get(name, {}), {node: result})
+    return cluster
 
 
 def trust_echoes(observed: Cluster, earlier: Cluster) -> Cluster:

@@ -7,7 +7,7 @@ from pve_corosync.cluster import certificates
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.shared_link import is_replication_held
 from pve_corosync.cluster.sync_state import list_outdated
-from pve_corosync.findings import Finding, errors, found, ordered, refusal
+from pve_corosync.findings import Finding, errors, ordered, refusal
 from pve_corosync.history.journal import NAME_FAULTS
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
@@ -27,7 +27,7 @@ from pve_corosync.run.name_phase import (
     move_primary,
 )
 from pve_corosync.run.replication_phase import list_jobs
-from pve_corosync.run.run import Run
+from pve_corosync.run.run import Run, describe_failed_call
 from pve_corosync.run.survey import complete_facts
 
 
@@ -133,12 +133,9 @@ def _forecast_primary(run: Run, observed: Cluster, movers: list[str]) -> tuple[s
     if any(row["diff"] for row in data.values()):
         parts.append(format_message("forecast/datacenter"))
     findings = phases.check_access(names)
-    words = {"text": format_message("check-names")}
+    text = format_message("check-names")
     for function, failures in (("pve_node.names", unknown), ("pve_node.data_network", unread)):
-        for node, error in failures.items():
-            findings.append(
-                found("phase-failed", "act", words=words, node=node, function=function, error=error)
-            )
+        findings += [describe_failed_call(text, node, function, error) for node, error in failures.items()]
     return _join(parts, {}), findings
 
 

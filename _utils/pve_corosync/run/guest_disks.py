@@ -27,6 +27,11 @@ def _ask(
     return ask_nodes(backend, nodes, function, kwargs, backend.settings["exit_timeout"], schema)
 
 
+def _describe_guests(backend: MasterBackend, node: str) -> Inventory | None:
+    """Return the inventory of a node's guests; None if the call fails."""
+    return _ask(backend, [node], "pve_guests.describe", guest_inventory.SCHEMA, node=node)[0].get(node)
+
+
 def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory) -> GuestSurvey:
     """Ask all reachable nodes which volumes they have on the local storages (``pools``) of an inventory.
 
@@ -111,12 +116,10 @@ def _find_diverged(
         if cause != "base":
             continue
         if not survey:
-            answers, errors = _ask(
-                backend, [node.name], "pve_guests.describe", guest_inventory.SCHEMA, node=node.name
-            )
-            if errors:
+            inventory = _describe_guests(backend, node.name)
+            if not inventory:
                 return
-            survey = survey_guests(backend, cluster, answers[node.name])
+            survey = survey_guests(backend, cluster, inventory)
         if copies := survey.find_diverged([*map(drop_base, volumes)], node.name, job["target"]):
             yield name, copies
 
@@ -163,9 +166,7 @@ def _find_losses(backend: MasterBackend, cluster: Cluster, node: Node) -> list[D
     ``missing_disks``.
     """
     reported, volumes = _convert_missing_disks(node)
-    answers = _ask(backend, [node.name], "pve_guests.describe", guest_inventory.SCHEMA, node=node.name)[0]
-    inventory = answers.get(node.name, reported)
-    survey = survey_guests(backend, cluster, inventory)
+    survey = survey_guests(backend, cluster, _describe_guests(backend, node.name) or reported)
     if node.name in survey.errors:
         survey = replace(survey, volumes=survey.volumes | {node.name: volumes})
     return [loss for loss in survey.list_losses(node.name) if loss.guest in node.missing_disks]

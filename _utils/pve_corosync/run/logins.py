@@ -41,11 +41,11 @@ def check_logins(run: Run, observed: Cluster) -> list[Finding]:
     staged = _log_in(run, targets)
     # The same highstate may have just written our rule, and each node loads it in its own time.
     may_lag = _has_our_rule(cluster, addresses)
-    if may_lag and _has_only_closed_ports(_list_logins(staged)):
+    if may_lag and _has_only_closed_ports(list_logins(staged)):
         run.backend.sleep(FIREWALL_ROUND_S)
         staged = _log_in(run, targets)
         may_lag = False
-    findings = _check_ssh(run, cluster, _list_logins(staged))
+    findings = _check_ssh(run, cluster, list_logins(staged))
     # A console tests these only from its own node, so it must not stop a move that another one has begun.
     if not run.request.console or len(movers) == len(cluster.members):
         users = check_name_users(run, cluster, staged)
@@ -86,7 +86,7 @@ def _check_ssh(run: Run, cluster: Cluster, logins: dict[tuple[str, str], str]) -
     if not failed:
         return []
     present = {target: cluster.node(target).published[target] for _source, target in failed}
-    current = _list_logins(_log_in(run, present))
+    current = list_logins(_log_in(run, present))
     lost: dict[str, dict[str, str]] = {}
     for (source, target), error in sorted(failed.items()):
         if current.get((source, target)) == "":
@@ -125,7 +125,7 @@ def _log_in(run: Run, addresses: dict[str, str]) -> dict[str, dict]:
     return run.stage([], run.request.nodes, rehearsal=addresses)[0]
 
 
-def _list_logins(staged: dict[str, dict]) -> dict[tuple[str, str], str]:
+def list_logins(staged: dict[str, dict]) -> dict[tuple[str, str], str]:
     """Return ``{(source, target): error or ""}``."""
     logins = {}
     for source, row in staged.items():

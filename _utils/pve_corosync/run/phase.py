@@ -12,7 +12,7 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.findings import Finding, errors, found
+from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
@@ -21,7 +21,7 @@ from pve_corosync.results import Result
 from pve_corosync.rules.pillar_match import check_cluster
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.request_commands import format_command
-from pve_corosync.run.run import Run
+from pve_corosync.run.run import Run, describe_failed_call
 from pve_corosync.run.stalled_transfers import free_replication
 from pve_corosync.run.write_guards import check_guards
 from pve_corosync.verification import checklist
@@ -71,9 +71,7 @@ class Phase(Run):
     def do(self, text: str, nodes: Any, function: str, *args: Any, **more: Any) -> tuple[dict, dict]:
         """Extend ``Run.do``: also add a finding to the report for each node on which the call failed."""
         good, bad = super().do(text, nodes, function, *args, **more)
-        for node, error in bad.items():
-            data = {"node": node, "function": function, "error": error}
-            self.add_findings(found("phase-failed", "act", words={"text": text}, **data))
+        self.add_findings(*(describe_failed_call(text, node, function, error) for node, error in bad.items()))
         return good, bad
 
     def mark_unchanged(self) -> None:
@@ -86,12 +84,6 @@ class Phase(Run):
         :param on_any_network: Whether to also end those that hang on the network that replication uses now.
         """
         self.freed = free_replication(self, observed, on_any_network)
-
-    def add_problems(self, findings: list[Finding]) -> bool:
-        """Add findings to the report, and return whether any is an error that ``force`` does not override."""
-        self.mark_forced(findings)
-        self.add_findings(*findings)
-        return bool(errors(findings, self.request.force))
 
 
 def phase(work: Callable[..., Result]) -> Callable[..., Report]:

@@ -202,9 +202,14 @@ def judge_stability(run: Run, links: dict[str, LinkTest], observed: Cluster, res
 
     :param results: as for :func:`judge`.
     """
+    cluster = run.request.view(_record_tests(observed, links, results))
+    return [*check_stability(replace(cluster, is_rollback=run.request.is_rollback))]
+
+
+def _record_tests(cluster: Cluster, links: dict[str, LinkTest], results: dict) -> Cluster:
     for key, link in links.items():
-        observed = record_exchange(observed, link.addresses, results.get(key) or {})
-    return [*check_stability(replace(run.request.view(observed), is_rollback=run.request.is_rollback))]
+        cluster = record_exchange(cluster, link.addresses, results.get(key) or {})
+    return cluster
 
 
 def _ways(key: str, link: LinkTest, results: dict, apart: list[list[str]]) -> Iterator[Way]:
@@ -417,26 +422,16 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
         verdict = judge(links, later, *tested)
     verdict["findings"] += errors(judge_stability(run, links, later or observed, tested[0]))
     if later:
-        later = _record_silent_networks(request.view(observed), links, later, tested[0])
+        # Nothing else shows that a network which did not answer on SSH is down, and the run's verdict must
+        # not name it again.
+        unanswered = reach.view_networks(request.view(observed)).unanswered
+        silent = {key: link for key, link in links.items() if link.network in unanswered}
+        later = _record_tests(later, silent, tested[0])
     summary = verdict["summary"]
     run.backend.write_journal("probed", summary=summary, ways=verdict["ways"])
     run.backend.report_progress(summary)
     run.mark_forced(verdict["findings"])
     return [*verdict["findings"], found("link-probed", links=list(links), words={"summary": summary})], later
-
-
-def _record_silent_networks(
-    seen: Cluster, links: dict[str, LinkTest], later: Cluster, results: dict
-) -> Cluster:
-    """Return the later facts with the test of the networks that did not answer on SSH.
-
-    Nothing else shows that such a network is down, and the run's verdict must not name it again.
-    """
-    unanswered = reach.view_networks(seen).unanswered
-    for key, link in links.items():
-        if link.network in unanswered:
-            later = record_exchange(later, link.addresses, results.get(key) or {})
-    return later
 
 
 def _drop_known_gaps(view: reach.NetworkView, links: dict[str, LinkTest], results: dict) -> dict:

@@ -10,7 +10,7 @@ from pve_corosync.cluster.networks.move_guard import describe_override
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
-from pve_corosync.run.run import Run, texts_by_node
+from pve_corosync.run.run import Run, describe_failed_call, texts_by_node
 from pve_corosync.tools import salt_errors
 
 PUBLISH = "pve_node.publish_address"
@@ -70,8 +70,7 @@ def describe_outdated(run: Run, node: str) -> Finding:
 def _describe_refusal(run: Run, node: str, error: str) -> Finding:
     if is_outdated(error):
         return describe_outdated(run, node)
-    words = {"text": format_message("publish")}
-    return found("phase-failed", "act", words=words, node=node, function=PUBLISH, error=error)
+    return describe_failed_call(format_message("publish"), node, PUBLISH, error)
 
 
 def _describe_stale(

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.pillar import link_options
@@ -39,9 +38,7 @@ def measure_spares(call: MinionCall, cluster: Cluster) -> Cluster:
     if not networks or len(cluster.members) < 2 or len(cluster.links) > link_options.MAX_LINK:
         return cluster
     cluster = reach.record_pings(cluster, ask("corosync.ping", {"networks": [*networks.values()]}))
-    silent: set[str] = set()
-    for node in cluster.members.values():
-        silent.update(address for address, answer in node.pings.items() if answer is None)
+    silent = {at for node in cluster.members.values() for at, answer in node.pings.items() if answer is None}
     port = link_options.port(find_free_number(cluster), {})
     links = {}
     for name, addresses in networks.items():
@@ -50,8 +47,4 @@ def measure_spares(call: MinionCall, cluster: Cluster) -> Cluster:
     if not links:
         return cluster
     arguments = {"txn": "pillar", "links": links, "seconds": exchange.WINDOW_S}
-    for name, value in ask("pve_probe.links", arguments).items():
-        answer, _error = response_schemas.checked(value, response_schemas.EXCHANGED)
-        for network, result in (answer["links"] if answer else {}).items():
-            cluster = exchange.record_exchange(cluster, networks.get(network, {}), {name: result})
-    return cluster
+    return exchange.record_answers(cluster, networks, ask("pve_probe.links", arguments))

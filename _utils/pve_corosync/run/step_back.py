@@ -7,7 +7,6 @@ here waits for these nodes, because Salt and SSH may use the bad path too.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Collection
 
 from pve_corosync.cluster import majority, response_schemas
@@ -19,6 +18,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.rollback_target import RollbackTarget
 from pve_corosync.report import Report
+from pve_corosync.run.backend import encode_request
 from pve_corosync.run.run import Outage, Run
 from pve_corosync.run.survey import WAIT_S, complete_facts
 
@@ -157,7 +157,7 @@ class StepBack:
         """Call ``corosync.step_back`` on these nodes, and return those on which it has failed."""
         text = format_message(f"step-back/{action}", nodes=nodes)
         run.backend.warn(text)
-        errors = run.ask(nodes, "corosync.step_back", _encode(action=action, **more), ORDER_S)[1]
+        errors = run.ask(nodes, "corosync.step_back", encode_request(action=action, **more), ORDER_S)[1]
         run.backend.write_journal("stepping back", text=text, errors=errors)
         return sorted(errors)
 
@@ -184,7 +184,7 @@ def try_writes(
     :param stops: The nodes that the watch will stop if no write passes.
     """
     seconds = max(WRITE_S, seconds)
-    call = _encode(seconds=seconds, stops=[*stops])
+    call = encode_request(seconds=seconds, stops=[*stops])
     wait = seconds + run.settings["gather_timeout"] + WAIT_S
     answers = run.backend.call_nodes(nodes, "corosync.try_write", call, wait, grace=WAIT_S)
     tests = {name: response_schemas.checked(row.get("return"), _TEST)[0] for name, row in answers.items()}
@@ -196,7 +196,3 @@ def _list_pinging(run: Run, own: str) -> set[str]:
     networks = [*run.request.layout.networks.values()]
     pings = run.ask([own], "corosync.ping", {"networks": networks}, WAIT_S)[0].get(own, {})
     return {name for addresses in networks for name, address in addresses.items() if pings.get(address)}
-
-
-def _encode(**request: object) -> dict[str, str]:
-    return {"request": json.dumps(request).encode().hex()}

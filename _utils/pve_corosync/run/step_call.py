@@ -80,23 +80,15 @@ class StepCall:
         wait = compute_step_timeout(self.step, settings)
         end = backend.elapsed() + wait + settings["outcome_patience"]
         silence = RESTART_SILENCE_S if self.phase == "restart" else SILENCE_S
-        backend.call_nodes(
-            self.nodes, "corosync.step", call, min(wait, silence), on_response=self._handle_return
-        )
+        self._call(self.nodes, "corosync.step", call, min(wait, silence))
         while (pending := self._list_pending()) and (polled_at := backend.elapsed()) < end:
             if silent := sorted(set(pending) - self.running):
                 self._report_once(progress.format_wait(silent, "corosync.step"))
             self.idle = set()
             self.running = set()
             wait = max(0.1, min(POLL_WAIT_S + settings["gather_timeout"], end - polled_at))
-            grace = settings["answer_grace"]
-            backend.call_nodes(
-                pending,
-                "corosync.outcome",
-                poll | {"wait": poll_wait},
-                wait,
-                on_response=self._handle_return,
-                grace=grace,
+            self._call(
+                pending, "corosync.outcome", poll | {"wait": poll_wait}, wait, settings["answer_grace"]
             )
             if self.running:
                 self._report_once(format_message("still-at-work", nodes=sorted(self.running)))
@@ -108,10 +100,15 @@ class StepCall:
                 break
             lost = [name for name in self._list_pending() if name in self.idle]
             if lost and end - backend.elapsed() > 1:
-                backend.call_nodes(lost, "corosync.step", call, SILENCE_S, on_response=self._handle_return)
+                self._call(lost, "corosync.step", call, SILENCE_S)
             if self._list_pending() and backend.elapsed() - polled_at < 1:
                 backend.sleep(1)
         return self.results
+
+    def _call(
+        self, nodes: Sequence[str], function: str, kwarg: dict, wait: float, grace: float | None = None
+    ) -> None:
+        self.backend.call_nodes(nodes, function, kwarg, wait, on_response=self._handle_return, grace=grace)
 
     def _must_give_up(self, is_hopeless: Callable[[Collection[str]], bool]) -> bool:
         if not self.running:

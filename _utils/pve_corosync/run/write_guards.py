@@ -9,7 +9,6 @@ the change. :mod:`.rollback` has the overview.
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 from pve_corosync import conf
@@ -23,7 +22,7 @@ from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
 from pve_corosync.plan.rollback_target import RollbackTarget
-from pve_corosync.run.backend import RunBackend, ask_nodes
+from pve_corosync.run.backend import RunBackend, ask_nodes, encode_request
 from pve_corosync.run.layout_run import LayoutRun
 
 FUNCTION = "corosync.guard_writes"
@@ -58,8 +57,8 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
             "is_in_pillar": target.is_in_pillar,
             "names": moves_names,
         }
-    _answers, problems = run.ask(request.nodes, FUNCTION, _encode(guard), run.settings["stage_timeout"])
-    if problems:
+    call = encode_request(guard=guard)
+    if problems := run.ask(request.nodes, FUNCTION, call, run.settings["stage_timeout"])[1]:
         run.add_findings(found("writes-unguarded", nodes=sorted(problems), error=min(problems.values())))
 
 
@@ -76,13 +75,9 @@ def _list_sockets(plan: Plan, node: str, address: str) -> list[list]:
 def release_guards(backend: RunBackend, observed: Cluster) -> None:
     """Stop the write guard on each node that has reported one. A guard that has fired keeps running."""
     nodes = [name for name, node in observed.answered.items() if node.guard]
-    if problems := ask_nodes(backend, nodes, FUNCTION, _encode(None), backend.settings["gather_timeout"])[1]:
+    call = encode_request(guard=None)
+    if problems := ask_nodes(backend, nodes, FUNCTION, call, backend.settings["gather_timeout"])[1]:
         backend.warn(format_message("guards-kept", nodes=sorted(problems), error=min(problems.values())))
-
-
-def _encode(guard: dict[str, Any] | None) -> dict[str, str]:
-    """Return the arguments of ``corosync.guard_writes``, in hexadecimal because they may travel over SSH."""
-    return {"request": json.dumps({"guard": guard}).encode().hex()}
 
 
 def find_guard(request: Request, observed: Cluster) -> dict[str, Any]:
@@ -118,7 +113,5 @@ def has_guarded_network_failed(request: Request, observed: Cluster, earlier: dic
     if not guard:
         return False
     view = reach.view_networks(request.view(observed))
-    if has_guard_fired(observed):
-        return True
     network = guard["network"]
-    return network in view.usage and view.is_down(network)
+    return has_guard_fired(observed) or (network in view.usage and view.is_down(network))
