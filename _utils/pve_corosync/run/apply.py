@@ -383,9 +383,7 @@ def _write_file(run: LayoutRun, last: Step, nodes: list[str]) -> list[str]:
     begun = run.backend.elapsed()
     step = replace(last, act="restart", number=last.number + 1, nodes=nodes)
     try:
-        failed = run.stage([step], nodes)[1]
-        if not failed:
-            failed = run.step(step, "", "files", nodes)[1]
+        failed = run.stage([step], nodes)[1] or run.step(step, "", "files", nodes)[1]
     finally:
         run.give_back(nodes)
     by_node = texts_by_node(failed)

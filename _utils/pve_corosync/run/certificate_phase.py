@@ -28,13 +28,12 @@ def update_certs(run: Phase, force: bool | None = None, services: bool = True) -
         comes after all renewals, because a pveproxy that is reloaded before a peer's renewal refuses the
         peer's new certificate for a minute (PVE/CertCache.pm).
     """
-    settings = run.settings
 
     def answers(seen: tuple[Cluster, list]) -> bool:
         """Return whether /etc/pve responds on all nodes; it can hang just after the links have changed."""
         return not any(pve.hangs(node.pmxcfs) for node in seen[0].answered.values())
 
-    observed, findings = run.until(settings["verify_timeout"], run.gather, answers)
+    observed, findings = run.until(run.settings["verify_timeout"], run.gather, answers)
     run.skip_unmounted(observed)
     request = run.request
     if run.refused([*findings, *_not_writable(request, observed)]):

@@ -95,11 +95,7 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
     movers = [name for name in phases.movers(cluster) if name in run.request.nodes]
     renewed, renewal_text = _forecast_certificates(run)
     reloaded = sorted({*movers, *renewed})
-    services = (
-        format_message("forecast/reload", nodes=reloaded)
-        if reloaded
-        else format_message("forecast/reload-if-due")
-    )
+    services = format_message("forecast/reload" if reloaded else "forecast/reload-if-due", nodes=reloaded)
     if renewed:
         services += format_message("forecast/reload-proxy", nodes=renewed)
     if jobs := {row["job"] for node in cluster.members.values() for row in node.transfers if row["job"]}:

@@ -25,10 +25,7 @@ def check_name_users(run: Run, cluster: Cluster, staged: dict[str, dict]) -> lis
     :param staged: ``{node: its result of corosync.stage}``, with the logins at the layout's addresses.
     """
     current = {name: at for name in phases.movers(cluster) if (at := cluster.node(name).published.get(name))}
-    return [
-        *_check_web_port(run, cluster, staged, current),
-        *_check_forwarding(run, cluster, staged, current),
-    ]
+    return _check_web_port(run, cluster, staged, current) + _check_forwarding(run, cluster, staged, current)
 
 
 def _check_web_port(run: Run, cluster: Cluster, staged: dict, current: dict[str, str]) -> list[Finding]:

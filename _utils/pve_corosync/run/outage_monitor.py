@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection
 from typing import Any
 
 from pve_corosync.cluster import writes
@@ -73,9 +73,7 @@ def find_outage(request: Request, observation: Observation) -> Outage | None:
         return None
     view = diagnosis.networks
     is_network_at_fault = view.disturbing or _is_cut(diagnosis)
-    if not is_network_at_fault:
-        return None
-    if is_congested(view):
+    if not is_network_at_fault or is_congested(view):
         return None
     cut = view.select_cut(diagnosis.topology.dead())
     # Blame a newly failed network if there is one. A network that a failover has left (``view.left``) does
@@ -118,11 +116,9 @@ class OutageMonitor:
         self._turns = itertools.count()
         self._due = backend.elapsed() + CHECK_EVERY_S
 
-    @contextlib.contextmanager
-    def watching(self) -> Iterator[None]:
-        """Make every wait for the nodes in this block raise :class:`Outage` as soon as an outage is found."""
-        with self.backend.while_waiting(self._check):
-            yield
+    def watching(self) -> contextlib.AbstractContextManager:
+        """Return a context in which every wait for the nodes raises :class:`Outage` once one is found."""
+        return self.backend.while_waiting(self._check)
 
     def await_abandoned_jobs(self) -> bool:
         """Wait for the Salt jobs and reboots that a stopped run has left in progress on the nodes.

@@ -180,11 +180,8 @@ def judge(links: dict[str, LinkTest], cluster: Cluster, results: dict, heard: di
     """
     apart = _apart(results, heard or {})
     findings = [found("probe-silent", "apart", nodes=pair) for pair in apart]
-    ways: list[Way] = []
-    by_link = {}
-    for key, link in links.items():
-        by_link[key] = [*_ways(key, link, results.get(key) or {}, apart)]
-        ways += by_link[key]
+    by_link = {key: [*_ways(key, link, results.get(key) or {}, apart)] for key, link in links.items()}
+    ways = [way for own in by_link.values() for way in own]
     untested = []
     for key, link in links.items():
         own = by_link[key]
@@ -322,10 +319,8 @@ def _down(cluster: Cluster, link: LinkTest, one: str, two: str) -> bool:
 
 
 def _all_connected(cluster: Cluster) -> bool:
-    for node in cluster.answered.values():
-        if not all(all(links.values()) for links in node.links.values()):
-            return False
-    return True
+    by_peer = [links for node in cluster.answered.values() for links in node.links.values()]
+    return all(all(links.values()) for links in by_peer)
 
 
 def _summary(ways: dict[str, list[Way]]) -> str:
@@ -338,11 +333,8 @@ def _summary(ways: dict[str, list[Way]]) -> str:
             if way.arrives is False
         ]
         if shut:
-            texts.append(
-                format_message(
-                    "probed/down" if len(shut) == len(rows) else "probed/shut", link=key, ways=shut
-                )
-            )
+            message = "probed/down" if len(shut) == len(rows) else "probed/shut"
+            texts.append(format_message(message, link=key, ways=shut))
         elif any(way.arrives is None for way in rows):
             texts.append(format_message("probed/untested", link=key))
     return "; ".join(texts) or format_message("probed", links=list(ways))
@@ -508,12 +500,11 @@ def after(run: Run, numbers: set[int], observed: Cluster) -> list[Finding]:
         run.backend.report_progress(format_message("probing", links=links))
         findings += judge(links, observed, *measure(run, links, observed))["findings"]
     numbers = numbers - {link.link for link in links.values()}
-    nodes = observed.answered
     for link in of_layout(layout, skip).values():
         if link.link not in numbers:
             continue
         for one, two in permutations(sorted(link.addresses), 2):
-            if one in nodes and nodes[one].seen(two, link.link) is False:
+            if observed.node(one).seen(two, link.link) is False:
                 rule = rule_to_add(one, layout.minion(one), link.addresses[two], link.port)
                 findings.append(_on(link, "port-suspect", "", [two, one], rule=rule))
     return findings

@@ -55,10 +55,8 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
     wrong = run.add_problems(problems)
     if bad or wrong:
         return run.ends("failed", format_message("replication/failed"))
-    if not jobs and problems:
-        return run.ends("already", format_message("replication/waiting"))
     if not jobs:
-        return run.ends("already", format_message("replication/none"))
+        return run.ends("already", format_message("replication/waiting" if problems else "replication/none"))
     return run.ends("done", "; ".join(map(_describe_job, jobs)))
 
 
@@ -99,13 +97,12 @@ def _check_jobs(run: Phase, node: str, jobs: dict, is_asked: bool) -> list[Findi
         own, such as a lost snapshot, is only a warning.
     """
     request = run.request
-    minion = run.request.minions[node]
     findings = []
     for name, error in sorted(jobs["failed"].items()):
         job = jobs["jobs"].get(name) or {"target": ""}
         item = describe_failed_job(request.layout, node, name, job, error)
         findings.append(item | {"severity": "warning"} if not is_asked and is_job_broken(error) else item)
-    words = {"minion": minion, "verify": format_command(request, "verify")}
+    words = {"minion": request.minions[node], "verify": format_command(request, "verify")}
     for name, error in sorted(jobs.get("running", {}).items()):
         findings.append(found("replication-running", job=name, node=node, error=error, words=words))
     words = {"first": format_command(request, "move_primary")}

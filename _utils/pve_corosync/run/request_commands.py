@@ -10,19 +10,14 @@ from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.plan.request import Request
 
 
-def format_call(request: Request, function: str) -> str:
-    """Return a function's name and the request's arguments, without ``salt-run`` or ``salt-call``."""
-    arguments = request.options | (request.purpose if function == "apply" else {})
-    if function not in ("apply", "plan"):  # the later phases and their check do not touch the links
-        del arguments["strategy"]
-    return commands.call(function, request.layout.name, **arguments)
-
-
 def format_command(request: Request, function: str) -> str:
     """Return the command line that calls a function with the request's arguments."""
     if function == "apply" and request.console and request.console.moves_names:
         return format_console_move(request)
-    call = format_call(request, function)
+    arguments = request.options | (request.purpose if function == "apply" else {})
+    if function not in ("apply", "plan"):  # the later phases and their check do not touch the links
+        del arguments["strategy"]
+    call = commands.call(function, request.layout.name, **arguments)
     return request.console.command(call) if request.console else commands.salt_run(call)
 
 

@@ -54,11 +54,7 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
     offline = [name for name in observed.nodelist if name and name not in observed.answered]
     call = {"nodes": None if on_any_network else offline}
     answers, errors = run.ask(nodes, "pvesr.end_stalled", call, WAIT_S, form=ENDED_STALLS)
-    jobs: set[str] = set()
-    volumes: set[str] = set()
     for node, outcome in sorted(answers.items()):
-        jobs.update(stall["job"] for stall in outcome["ended"] if stall["job"])
-        volumes.update(name_import(stall) for stall in outcome["ended"] if not stall["job"])
         run.add_findings(*(report_ended(node, stall) for stall in outcome["ended"]))
         run.add_findings(*report_migrations(node, outcome.get("migrations") or (), run.request.layout))
         if run.request.console:
@@ -68,8 +64,11 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
     for node, error in errors.items():
         words = {"minion": run.request.minions[node]}
         run.add_findings(found("replication-unfreed", node=node, error=error, words=words))
-    done = [format_message("end-stalled/ended", jobs=sorted(jobs))] if jobs else []
-    if volumes:
+    ended = [stall for outcome in answers.values() for stall in outcome["ended"]]
+    done = []
+    if jobs := {stall["job"] for stall in ended if stall["job"]}:
+        done.append(format_message("end-stalled/ended", jobs=sorted(jobs)))
+    if volumes := {name_import(stall) for stall in ended if not stall["job"]}:
         done.append(format_message("end-stalled/imports", volumes=sorted(volumes)))
     if done or errors:
         run.note_act(run.add_row(text, nodes, errors, begun))
