@@ -58,12 +58,9 @@ def apply_on_node(run: NodeRun) -> Report:
         elif run.test and needs_etc_pve(run):
             run.joined = True
             result = run.ends("test", format_message("start-pmxcfs/test"))
-        elif obstacles:
+        elif refusals := obstacles or _find_manual_work(run):
             run.verdict = {}
-            result = run.ends("refused", format_message("nothing-changed"), *obstacles)
-        elif manual_work := _find_manual_work(run):
-            run.verdict = {}
-            result = run.ends("refused", format_message("nothing-changed"), manual_work)
+            result = run.ends("refused", format_message("nothing-changed"), *refusals)
         elif run.choice and not run.choice.layout:
             run.joined = True
             result = run.ends("already", run.choice.reason)
@@ -164,14 +161,15 @@ def _begins_name_move(run: NodeRun) -> bool:
     return run.keep_backup or run.names is not NameScope.NONE
 
 
-def _find_manual_work(run: NodeRun) -> Finding | None:
+def _find_manual_work(run: NodeRun) -> list[Finding]:
     """Return a finding if highstate would undo an operator's manual work, such as ``pvecm expected``.
 
     A typed command is not checked, because its operator has decided to act.
     """
     if run.by != HIGHSTATE:
-        return None
-    return find_manual_work(run.observed, run.local_node, run.request.console.command(commands.REJOIN))
+        return []
+    item = find_manual_work(run.observed, run.local_node, run.request.console.command(commands.REJOIN))
+    return [item] if item else []
 
 
 def _ends_change(run: NodeRun, result: Result) -> bool:

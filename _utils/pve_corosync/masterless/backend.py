@@ -238,9 +238,7 @@ class LocalBackend(base.BaseBackend):
         own = self.request.node_name
         answers = {}
         if function == "pve_probe.links":
-            return self._test_links(
-                nodes, kwarg | {"seconds": PROBE_S}, on_response or (lambda name, answer: None)
-            )
+            return self._test_links(nodes, kwarg, on_response or (lambda name, answer: None))
         if function == "corosync.follow_phase":
             return self.sight.peers.salt_all(nodes, function, kwarg | {"pillar": self.pillar}, wait)
         if function == "corosync.abandon_links":
@@ -331,21 +329,21 @@ class LocalBackend(base.BaseBackend):
         self, nodes: Collection[str], kwarg: dict, heard: Callable[[str, dict], None]
     ) -> dict[str, dict]:
         """Have nodes test the ports of links, all at the same time."""
+        own = self.request.node_name
+        kwarg = kwarg | {"seconds": PROBE_S}
 
         def peer(name: str) -> dict:
             answer = self.sight.peers.salt(name, "pve_probe.answer", kwarg, PROBE_S)
             heard(name, answer)
             return answer
 
-        others = [name for name in nodes if name != self.request.node_name]
+        answers = {}
         with ThreadPoolExecutor(max_workers=len(nodes)) as pool:
-            asked = [pool.submit(peer, name) for name in others]
-            answers = {}
-            if self.request.node_name in nodes:
-                answers[self.request.node_name] = self._here("pve_probe.links", kwarg)
-                heard(self.request.node_name, answers[self.request.node_name])
-            answers |= {name: answer.result() for name, answer in zip(others, asked)}
-        return answers
+            asked = {name: pool.submit(peer, name) for name in nodes if name != own}
+            if own in nodes:
+                answers[own] = self._here("pve_probe.links", kwarg)
+                heard(own, answers[own])
+        return answers | {name: future.result() for name, future in asked.items()}
 
     def _here(self, function: str, kwarg: dict) -> dict:
         if function == "corosync.stage":

@@ -97,12 +97,8 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             return "refused"
         return _preview_local_step(run, local_step) if local_step else _preview_plan(run, plan)
     checks_pass = checklist.passed(check_layout(request.view(run.observed))[0])
-    if (
-        not plan.steps
-        and not errors(plan.findings, request.force)
-        and checks_pass
-        and not run.has_new_choice()
-    ):
+    is_plan_done = not plan.steps and not errors(plan.findings, request.force)
+    if is_plan_done and checks_pass and not run.has_new_choice():
         return run.ends("already", format_message("alone-already", version=plan.from_version), *plan.findings)
     try:
         with run.hold_locks():
@@ -147,14 +143,11 @@ def _plan_and_execute(run: NodeRun, findings: list[Finding]) -> Result:
     run.touched = True
     merge = Merge(run, plan.findings)
     failed = _stage_and_execute(run, plan, run.request.nodes, merge)
-    older: list[str] = []
-    if not failed:
-        for names in run.find_outdated_nodes(plan.steps[-1]):
-            older += names
+    able, older = ([], []) if failed else run.find_outdated_nodes(plan.steps[-1])
     run.report_quorum_loss()
     result = "failed" if failed else _verify(run)
     run.add_findings(*merge.lost())
-    run.report_older_files(older)
+    run.report_older_files(able + older)  # a node writes to no other node
     if failed:
         _report_failure(run, failed)
     return result
@@ -362,11 +355,6 @@ def _announce_next_nodes(run: NodeRun, pending: list[str], command: str) -> None
     run.backend.announce(format_message("go-to/waiting", seconds=run.patience))
 
 
-def _record_hanging_writes(run: NodeRun) -> Cluster:
-    """Return the observed cluster with this node marked ``write_hangs``, after a wait for writes failed."""
-    return run.observed.with_nodes(run.local_node.with_facts(write_hangs=True))
-
-
 def _continue_after_local_step(run: NodeRun, local_step: LocalStep, failed: list[Finding]) -> Result:
     """Wait for the cut-off nodes to do their local steps, then finish the change to the layout.
 
@@ -388,8 +376,8 @@ def _continue_after_local_step(run: NodeRun, local_step: LocalStep, failed: list
         run.backend.report_progress(format_message("joined", nodes=local_step.cut_off))
         return _change_with_quorum(run, findings)
     request = run.request
-    if missing:
-        run.observed = _record_hanging_writes(run)
+    if missing:  # the wait for a write has failed
+        run.observed = run.observed.with_nodes(run.local_node.with_facts(write_hangs=True))
     pending = list_pending_nodes(request, run.observed, local_step.cut_off)
     run.verdict = build_waiting_verdict(request, pending, run.observed)
     details = {"summary": local_step.summary, "seconds": run.patience, "missing": missing}

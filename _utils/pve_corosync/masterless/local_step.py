@@ -28,7 +28,6 @@ from pve_corosync.masterless.node_planning import (
 )
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import link_timers, planner, steps
 from pve_corosync.plan.escape import Escape, find_escape
 from pve_corosync.plan.plan import Plan, Step, Wait
@@ -105,10 +104,8 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
         source = newest[0].places[-1][0]
         if len(newest) == 1 and _keeps_running_links(text, local_node, request):
             findings.append(found("part-adopted", node=source, version=highest_version))
-            step = replace(
-                _build_adoption_step(text, highest_version, source, request, local_node),
-                starts_from=observed.digests,
-            )
+            step = _build_adoption_step(text, highest_version, source, request, local_node)
+            step = replace(step, starts_from=observed.digests)
         elif step:
             doc = conf.parse(step.conf)
             doc.set_version(highest_version + 1)
@@ -225,9 +222,7 @@ def _nodes_run_step(step: Step, observed: Cluster, request: NodeRequest) -> bool
     """Return whether all answering nodes of ``observed`` run a step's links, from identical files."""
     view = Topology(observed.toward(request.layout))
     nodes = view.cluster.answered
-    texts = set()
-    for node in nodes.values():
-        texts |= {node.copies[kind].raw for kind in conf_copies.FILES}
+    texts = {node.copies[kind].raw for node in nodes.values() for kind in conf_copies.FILES}
     try:
         actual, wanted = (signatures(conf.parse(text)) for text in (next(iter(texts)) or "", step.conf))
     except conf.ConfError:
@@ -311,7 +306,8 @@ def find_begun_failover(request: NodeRequest, observed: Cluster) -> NodeRequest 
         return None
     view = reach.view_networks(request.view(observed))
     added = [network for network in added if not view.is_cut_off(network, request.node_name)]
-    for layout in _list_failovers(request, observed):
+    # Try the failovers in the order that status uses.
+    for layout in list_candidates(diagnose_request(request, observed), commands.FAILOVER):
         if any(link.network in added for link in layout.links.values()):
             candidate = request.with_layout(layout.name).with_effective_layout(observed)
             local_step = plan_local_step(candidate, observed)
@@ -332,8 +328,3 @@ def list_added_networks(request: NodeRequest, local_node: Node) -> list[str]:
     local, shared = ({row.get(name) for row in file.links.values()} for file in files)
     networks = request.layout.networks
     return [key for key, row in networks.items() if name in row and canonical(row[name]) in local - shared]
-
-
-def _list_failovers(request: NodeRequest, observed: Cluster) -> list[Layout]:
-    """Return the layouts that this node may have begun a failover to, in the order used by status."""
-    return list_candidates(diagnose_request(request, observed), commands.FAILOVER)

@@ -20,19 +20,17 @@ from pve_corosync.run.request_commands import format_console_move
 def report_checklist(run: NodeRun, items: list[ChecklistItem]) -> None:
     """Put the checks of the links into the report, followed by this node's own checks."""
     arguments = {"address": run.request.layout.primary_addresses[run.node_name]}
-    values, errors_by_node = run.ask([run.node_name], "pve_certs.facts", arguments, 0)
-    if values:
-        facts = certificates.accept_kept(values[run.node_name], run.request.layout.keeps_certificates)
-        rows, findings = _check_local_node(run.request, run.local_node, facts["problems"])
-    else:
-        rows, findings = _check_local_node(run.request, run.local_node, [], errors_by_node[run.node_name])
+    values, failures = run.ask([run.node_name], "pve_certs.facts", arguments, 0)
+    keep = run.request.layout.keeps_certificates
+    problems = certificates.accept_kept(values[run.node_name], keep)["problems"] if values else []
+    rows, findings = _check_local_node(run.request, run.local_node, problems, failures.get(run.node_name, ""))
     run.report["checklist"] = [*items, *rows]
     run.report["findings"] = [item for item in run.report["findings"] if item["code"] != "alone-to-follow"]
     run.add_findings(*findings)
 
 
 def _check_local_node(
-    request: NodeRequest, node: Node, certificate_problems: list[str], read_error: str = ""
+    request: NodeRequest, node: Node, certificate_problems: list[str], read_error: str
 ) -> tuple[list[ChecklistItem], list[Finding]]:
     """Return the checks of this node's names, primary address and certificate, and a finding if any fails.
 

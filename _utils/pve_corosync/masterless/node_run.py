@@ -177,11 +177,8 @@ class NodeRun(LayoutRun):
         if not self.touched:
             self.request = self.request.with_base(self.observed, anew=True)
             self.request = self.request.with_effective_layout(self.observed)
-        if (
-            self.degraded
-            and not (self.request.named_layout or self.fails_back)
-            and self.names is not NameScope.NONE
-        ):
+        lacks_layout = not (self.request.named_layout or self.fails_back)
+        if self.degraded and lacks_layout and self.names is not NameScope.NONE:
             self._choose_failover()
         is_return = console_choice.is_return(self.request, self.observed)
         if is_return and self.names_on_return is not NameScope.NONE:

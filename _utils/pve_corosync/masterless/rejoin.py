@@ -70,12 +70,8 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
     if run.local_node.fresh:
         return run.ends("refused", format_message("alone-no-cluster"), not_member(run.node_name))
     if not run.local_node.runs and not run.local_node.is_stopped:
-        return run.ends(
-            "refused",
-            format_message("alone-unreadable"),
-            *findings,
-            safe_start.report_unreadable(run.local_node),
-        )
+        unreadable = found("runtime-unreadable", "alone", node=run.node_name, state=run.local_node.state)
+        return run.ends("refused", format_message("alone-unreadable"), *findings, unreadable)
     # Measure the networks first: joining over a bad network could stall the writes of the quorate nodes.
     if run.observed.with_quorum:
         run.observed = complete_facts(run.request, run.backend, run.observed)
@@ -142,12 +138,9 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
                 failed = run.step(step, "", "restart", nodes)[1]
         finally:
             run.give_back(nodes)
-        if failed:
+        if failed or was_running:
             run.add_row(step.text, nodes, texts_by_node(failed), started)
             return step, failed, []
-        if was_running:
-            run.add_row(step.text, nodes, {}, started)
-            return step, [], []
         run.refresh_and_select_layout()
         if run.local_node.runs:
             return step, [], []  # someone else has started Corosync meanwhile
@@ -165,12 +158,9 @@ def _start_daemon(run: NodeRun, step: Step) -> list[Finding]:
     run.step_back.restart_clock(run)
     error = run.backend.start()
     missing = [error] if error else run.wait_for(version=step.version, deadline=START_TIMEOUT_S)
-    if missing:
-        failed = [_describe_failed_start(run, step, missing)]
-        run.add_row(step.text, [run.node_name], texts_by_node(failed), started)
-        return failed
-    run.add_row(step.text, [run.node_name], {}, started)
-    return []
+    failed = [_describe_failed_start(run, step, missing)] if missing else []
+    run.add_row(step.text, [run.node_name], texts_by_node(failed), started)
+    return failed
 
 
 def _describe_failed_start(run: NodeRun, step: Step, missing: list[str]) -> Finding:

@@ -9,7 +9,6 @@ from pve_corosync import commands, conf
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.effective_layout import find_not_joined
 from pve_corosync.cluster.layouts.position import locate
-from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.findings import Finding, found
 from pve_corosync.masterless.node_request import NodeRequest
@@ -17,11 +16,6 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 from pve_corosync.rules.networks import CODE as UNSTABLE
 from pve_corosync.run.request_commands import format_command
-
-
-def report_unreadable(node: Node) -> Finding:
-    """Return the finding for a daemon that may be running but cannot be queried."""
-    return found("runtime-unreadable", "alone", node=node.name, state=node.state)
 
 
 def plan_safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, list[str]]:
