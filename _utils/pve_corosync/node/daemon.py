@@ -129,29 +129,19 @@ def reload(timeout: float = RELOAD_TIMEOUT) -> dict:
     :param timeout: Seconds to wait for ``corosync-cfgtool``, which by itself would wait forever. Ending the
         tool does not cancel a reload that was sent. Corosync defers reloads while its membership changes; a
         deferred reload is sent again.
-    :returns: ``{"accepted", "refused", "running", "text", "seconds"}``. ``running`` is false if the tool
-        could not connect to Corosync, and ``text`` is the error. ``accepted`` is only this node's response.
-        A ``refused`` reload leaves the running links unchanged, but damages cmap (no
-        ``nodelist.local_node_pos``) until a reload succeeds. Both are false if there was no response, or if
-        the reload was still deferred at the timeout.
+    :returns: ``{"ok", "refused", "running", "error"}``. ``running`` is false if the tool could not connect to
+        Corosync. ``ok`` is only this node's response. A ``refused`` reload leaves the running links
+        unchanged, but damages cmap (no ``nodelist.local_node_pos``) until a reload succeeds. Both are false
+        if there was no response, or if the reload was still deferred at the timeout.
     """
-    start = time.monotonic()
-    end = start + timeout
+    end = time.monotonic() + timeout
     while True:
-        result = subprocesses.run(
-            ["corosync-cfgtool", "-R"], timeout=max(MIN_ATTEMPT_S, end - time.monotonic())
-        )
+        remaining = max(MIN_ATTEMPT_S, end - time.monotonic())
+        result = subprocesses.run(["corosync-cfgtool", "-R"], timeout=remaining)
+        if result.late:
+            error = f"corosync-cfgtool -R did not end within {timeout:g} s"
+            return {"ok": False, "refused": False, "running": True, "error": error}
         status = corosync.reload_result(result.out, result.err, result.rc)
-        if result.late or not status["later"] or time.monotonic() + RETRY_PAUSE_S >= end:
-            break
+        if not status["later"] or time.monotonic() + RETRY_PAUSE_S >= end:
+            return status
         time.sleep(RETRY_PAUSE_S)
-    if result.late:
-        text = f"corosync-cfgtool -R did not end within {timeout:g} s"
-        status = {"ok": False, "refused": False, "running": True, "error": text}
-    return {
-        "accepted": status["ok"],
-        "refused": status["refused"],
-        "running": status["running"],
-        "text": status["error"],
-        "seconds": time.monotonic() - start,
-    }

@@ -292,7 +292,7 @@ class StepExecutor:
         answer = daemon.reload(timeout=end - time.monotonic())
         if answer["refused"] or not answer["running"]:
             return False
-        is_taken = answer["accepted"] and self.has_version()
+        is_taken = answer["ok"] and self.has_version()
         patience = max(CONNECT_S, end - time.monotonic())
         if not is_taken or not wait(connected=self.list_awaited_peers(), deadline=patience)["ok"]:
             self.block_links(block)
@@ -430,7 +430,7 @@ class StepExecutor:
             if time.monotonic() > overdue:
                 answer = daemon.reload(timeout=max(1.0, self.remaining()))
                 self.record_time("reload")
-                reason = "" if answer["accepted"] else f": {answer['text']}"
+                reason = "" if answer["ok"] else f": {answer['error']}"
                 text = f"pmxcfs wrote the local file but no reload came: reloaded here{reason}"
                 self.outcome["notes"].append(text)
                 overdue = math.inf
@@ -455,7 +455,7 @@ class StepExecutor:
         refusals: list[str] = []
         for _attempt in range(3):
             answer = daemon.reload(timeout=min(daemon.RELOAD_TIMEOUT, max(1.0, self.remaining())))
-            text = answer["text"] or "the reload was accepted"
+            text = answer["error"] or "the reload was accepted"
             self.record_time("reload")
             pause = time.monotonic() + (0.25 if answer["refused"] else 1.0 if answer["running"] else 0.0)
             while (
@@ -463,13 +463,13 @@ class StepExecutor:
             ):
                 time.sleep(0.05)
             if is_running:
-                if answer["text"]:
-                    self.outcome["notes"].append(f"the version runs, but the reload said: {answer['text']}")
+                if answer["error"]:
+                    self.outcome["notes"].append(f"the version runs, but the reload said: {answer['error']}")
                 return None, text
             if not answer["running"]:
                 return [], f"{text}. The new file is in place: systemctl start corosync"
             if answer["refused"]:
-                refusals += [answer["text"]]
+                refusals += [answer["error"]]
             if len(refusals) > 1 or self.remaining() <= 0:
                 break
         return refusals, text
@@ -488,7 +488,7 @@ class StepExecutor:
         self.record_time("taken_back")
         self.record_state()
         current_version = runs.version_of(before.decode("latin-1"))
-        reload_status = "reloaded" if answer["accepted"] else f"its reload failed too ({answer['text']})"
+        reload_status = "reloaded" if answer["ok"] else f"its reload failed too ({answer['error']})"
         self.fail(
             f"{text}; the previous file, version {current_version}, is back and {reload_status}."
             " Peers may run the refused version: gather the facts and plan again"

@@ -184,7 +184,7 @@ def test_a_reload_that_hangs_until_the_deadline_is_neither_awaited_nor_repeated(
     def hang(timeout):
         events.append(timeout)
         time.sleep(timeout)
-        return {"accepted": False, "refused": False, "running": True, "text": "did not end"}
+        return {"ok": False, "refused": False, "running": True, "error": "did not end"}
 
     monkeypatch.setattr(daemon, "reload", hang)
     monkeypatch.setattr(daemon, "read_running_version", lambda: events.append("version") or 5)

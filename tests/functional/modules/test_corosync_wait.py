@@ -89,10 +89,10 @@ def test_wait_and_reload_by_hand(node):
     ]
     with pytest.raises(SaltInvocationError, match="version='six'; allowed: a whole number"):
         node.salt["corosync.wait"](version="six")
-    assert node.salt.run(daemon.reload)["accepted"]
+    assert node.salt.run(daemon.reload)["ok"]
     node.daemon(running=False)
     told = node.salt.run(daemon.reload)
-    assert (told["accepted"], told["refused"], told["running"]) == (False, False, False)
+    assert (told["ok"], told["refused"], told["running"]) == (False, False, False)
     assert json.dumps(told)
 
 
