@@ -196,9 +196,7 @@ class StepExecutor:
         if before is not None and before != self.data:
             # Back up the local corosync.conf, because pmxcfs is about to replace it with the new file.
             self.back_up(before)
-        self.prepare_write()
-        if self.is_writer:
-            self.write_cluster()
+        self.write_cluster()
         self.await_reload()
         # If test writes follow, cut the wait for links and quorum short. A peer may have found the new link
         # faulty and blocked it, and the link then cannot connect however long this node waits.
@@ -209,9 +207,7 @@ class StepExecutor:
 
     def run_publish(self) -> None:
         """Replace ``/etc/pve/corosync.conf`` if this node is the writer; wait for the new content here."""
-        self.prepare_write()
-        if self.is_writer:
-            self.write_cluster()
+        self.write_cluster()
         unmet = []
         while True:
             try:
@@ -252,12 +248,10 @@ class StepExecutor:
         result = subprocesses.run(["systemctl", "restart", "corosync"], timeout=limit)
         self.record_time("restart")
         if result.rc != 0:
-            timeout_text = f"did not end within {limit:.0f} s, and goes on: see journalctl -u corosync"
-            reason = (
-                timeout_text
-                if result.late
-                else result.complaint + syslog.describe_start_failure(self.outcome["started"])
-            )
+            if result.late:
+                reason = f"did not end within {limit:.0f} s, and goes on: see journalctl -u corosync"
+            else:
+                reason = result.complaint + syslog.describe_start_failure(self.outcome["started"])
             raise files.Failed(f"systemctl restart corosync: {reason}")
         systemd_timer.start_qdevice()
         self.end = max(self.end, time.monotonic() + 1.0)
@@ -366,9 +360,8 @@ class StepExecutor:
             # joins peers that have the same version. A reload needs a higher version, because the running
             # version is what shows that the reload has worked.
             may_reuse_version = self.step["act"] == "restart" and self.may_replace
-            if current_version is not None and (
-                current_version > self.version or (current_version == self.version and not may_reuse_version)
-            ):
+            highest_allowed = self.version if may_reuse_version else self.version - 1
+            if current_version is not None and current_version > highest_allowed:
                 raise files.Failed(
                     f"{self.path} has version {current_version}, with other bytes than version"
                     f" {self.version} of this step: plan again with a version above every copy"
@@ -380,11 +373,8 @@ class StepExecutor:
         self.record_time("write")
         return before
 
-    def prepare_write(self) -> None:
-        """Prepare the write of this step's corosync.conf to ``/etc/pve``.
-
-        Note the file in :mod:`.sent_files`, so that the next plan recognizes it if an aborted write arrives
-        late. Before that, free the lock that an earlier step may have left.
+    def free_lock(self) -> None:
+        """Free the lock that an earlier step may have left.
 
         An aborted write keeps the lock on ``/etc/pve/corosync.conf`` for 120 s. Only the node that made the
         write can free the lock earlier.
@@ -396,10 +386,17 @@ class StepExecutor:
                 break
             except etc_pve_client.NoAnswer:  # if the lock stays, the write's error will report it
                 time.sleep(0.25)
-        sent_files.add(self.data, self.version)
 
     def write_cluster(self) -> None:
-        """Replace the cluster file as PVE does, with a backup of its previous content."""
+        """If this node is the writer, replace the cluster file as PVE does, with a backup of its content.
+
+        Every node notes the file in :mod:`.sent_files`, so that the next plan recognizes it if an aborted
+        write arrives late.
+        """
+        self.free_lock()
+        sent_files.add(self.data, self.version)
+        if not self.is_writer:
+            return
         written = cluster_file.write(
             self.step["conf"],
             wait=max(0.0, self.remaining()),
@@ -502,13 +499,11 @@ class StepExecutor:
         """
         wanted = self.step.get("wait") or {}
         offset = self.elapsed()
-        gone: list[int] = []
-        if self.step["act"] != "publish":
-            gone = self.step.get("remove") or []
+        gone = self.step.get("remove") or []
         waited = wait(
             version=self.version,
             connected=self.list_awaited_peers(),
-            gone=gone,
+            gone=[] if self.step["act"] == "publish" else gone,
             quorate=bool(wanted.get("quorate")),
             writable=bool(wanted.get("writable")) and not self.step.get("trial"),
             deadline=max(0.0, min(limit, self.remaining())),
