@@ -26,6 +26,9 @@ RELOAD_TIMEOUT = 30.0
 RETRY_PAUSE_S = 0.1
 #: the minimum timeout, in seconds, of one attempt to reload Corosync.
 MIN_ATTEMPT_S = 0.5
+_OTHER_FILES = (*external_servers.PVE_FILES, node_facts.CLUSTER_FW, node_facts.VMLIST)
+#: ``{row of the facts: its file in /etc/pve}``, which the query ``pve`` reads.
+PVE_FILES = node_facts.PVE_FILES | {name: name for name in _OTHER_FILES}
 
 
 def query(*keys: str, timeout: float = TIMEOUT) -> dict[str, subprocesses.Result]:
@@ -39,13 +42,7 @@ def query(*keys: str, timeout: float = TIMEOUT) -> dict[str, subprocesses.Result
         "mount": etc_pve_client.look_command(),
     }
     commands = {key: pmxcfs_commands.get(key) or shlex.split(command_lines[key]) for key in keys}
-    names = [
-        *node_facts.PVE_FILES.values(),
-        *external_servers.PVE_FILES,
-        node_facts.CLUSTER_FW,
-        node_facts.VMLIST,
-    ]
-    request = {"do": "read", "names": names, "base": files.path(etc_pve.BASE)}
+    request = {"do": "read", "names": [*PVE_FILES.values()], "base": files.path(etc_pve.BASE)}
     return subprocesses.run_all(commands, timeout=timeout, data={"pve": json.dumps(request).encode()})
 
 

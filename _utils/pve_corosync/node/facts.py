@@ -106,16 +106,10 @@ def gather_facts(
     report["package"] = files.package("corosync")
     routes = _read_file_row("/proc/net/route").text
     node = Node(report["node"], report)
-    if missing := [*filter(node.lacks, boot_network.scan_configured())]:
-        report["missing_addresses"] = missing
     report["gateway"] = system.default_interface(routes)
     report["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
-    if not node.mounted and not pve.hangs(node.pmxcfs) and etc_pve_client.has_bare_entries():
-        report["has_bare_entries"] = True
     report["refused"] = _find_refusal(node)
     report["disk_folder"], report["disk"] = files.find_unwritable(map(files.path, files.WRITTEN))
-    if low_disks := free_space.list_low_disks(map(files.path, (*files.WRITTEN, database.CONFIG_DB))):
-        report["low_disks"] = low_disks
     if undo_notes.drop_fulfilled_ha_note(node):
         report["undo"] = None
     if node.quorate and not quick:
@@ -130,41 +124,13 @@ def gather_facts(
     if node.state == "active" and not node.links:
         logged = subprocesses.run(pause_record.LOG_COMMAND, timeout=0.5).out
         report["pauses"] = pause_record.parse_log(logged, time.time())
-    if node.is_stopped and boot.has_quit_on_old_file():
-        report["quit_on_old_file"] = True
-    if step_back.renew_note(node):
-        report["stepped_back"] = True
-    if node.runs and boot.has_changed_since_start(AUTHKEY):
-        report["has_newer_key"] = True
     if node.quorate and node.ha.get("late_manager"):
         report["ha"]["lacks_manager"] = _lacks_manager(node)
     pong_sample.mark_counting(node, read_at)
     if (silence := watch_timer.measure_silence()) is not None:
         report["unchecked_s"] = round(silence)
-    if not files.changed(files.path(watch_timer.TIMER_FILE)):
-        report["lacks_watch_timer"] = True
-    if not mail.has_sendmail():
-        report["lacks_sendmail"] = True
-    if runs.is_locked(runs.GOING_BACK):
-        report["rolls_back"] = True
-    if sent := sent_files.read():
-        report["sent"] = sent
-    table = processes.ProcessTable()
-    if running := transfers.find_transfers(table):
-        report["transfers"] = [*running.values()]
-    if node.mounted and (abandoned := replica_guard.list_abandoned_jobs(running.values())):
-        report["abandoned_jobs"] = abandoned
-    if spoiled := replica_guard.list_spoiled_guests():
-        report["spoiled_replicas"] = spoiled
-    if suspects := moved_disks.list_suspects(table):
-        report["failed_moves"] = suspects
-    if partial := partial_volumes.list_volumes():
-        report["partial_volumes"] = partial
+    report |= _gather_exceptions(node)
     _add_receiving_guests(report, rows[VMLIST])
-    if storages.has_disks_in_doubt():
-        report["disks_in_doubt"] = True
-    if node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)):
-        report["lacks_qdevice"] = True
     if node.quorum.get("qdevice_votes") == 0:
         status = subprocesses.run(qdevice.STATUS_COMMAND, timeout=0.5).out
         report["reaches_arbiter"] = qdevice.is_connected(status)
@@ -193,6 +159,33 @@ def is_watchdog_open() -> bool:
 def read_local_conf() -> str:
     """Return the text of the local corosync.conf, "" if there is none."""
     return _read_file_row(files.LOCAL_CONF).text
+
+
+def _gather_exceptions(node: Node) -> dict[str, Any]:
+    """Return the facts that a node reports only if they are true, or not empty."""
+    table = processes.ProcessTable()
+    running = [*transfers.find_transfers(table).values()]
+    is_unmounted = not node.mounted and not pve.hangs(node.pmxcfs)
+    facts = {
+        "missing_addresses": [*filter(node.lacks, boot_network.scan_configured())],
+        "has_bare_entries": is_unmounted and etc_pve_client.has_bare_entries(),
+        "low_disks": free_space.list_low_disks(map(files.path, (*files.WRITTEN, database.CONFIG_DB))),
+        "quit_on_old_file": node.is_stopped and boot.has_quit_on_old_file(),
+        "stepped_back": step_back.renew_note(node),
+        "has_newer_key": node.runs and boot.has_changed_since_start(AUTHKEY),
+        "lacks_watch_timer": not files.changed(files.path(watch_timer.TIMER_FILE)),
+        "lacks_sendmail": not mail.has_sendmail(),
+        "rolls_back": runs.is_locked(runs.GOING_BACK),
+        "sent": sent_files.read(),
+        "transfers": running,
+        "abandoned_jobs": node.mounted and replica_guard.list_abandoned_jobs(running),
+        "spoiled_replicas": replica_guard.list_spoiled_guests(),
+        "failed_moves": moved_disks.list_suspects(table),
+        "partial_volumes": partial_volumes.list_volumes(),
+        "disks_in_doubt": storages.has_disks_in_doubt(),
+        "lacks_qdevice": node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)),
+    }
+    return {key: value for key, value in facts.items() if value}
 
 
 def _add_open_vswitch(report: dict[str, Any], ip_text: str) -> None:
@@ -317,17 +310,16 @@ def _to_row(result: subprocesses.Result) -> node_facts.Row:
 def _build_pve_rows(result: subprocesses.Result, timeout: float) -> dict[str, node_facts.Row]:
     """Return the rows read from ``/etc/pve``. If the child process hung, every row is an error."""
     Row = node_facts.Row
-    names = node_facts.PVE_FILES | {name: name for name in (*external_servers.PVE_FILES, CLUSTER_FW, VMLIST)}
     try:
         answer = etc_pve_client.answered(result, timeout)
     except etc_pve_client.NoAnswer as exc:
         error_row = Row(None, said=f"no answer within {timeout:g} s") if exc.late else Row(1, said=str(exc))
-        return dict.fromkeys(("link", *names), error_row)
+        return dict.fromkeys(("link", *daemon.PVE_FILES), error_row)
     # The parser of the facts expects the mode of the symlink /etc/pve/local, as ``stat -c %f`` prints it:
     # a1ed (0755) if /etc/pve is writable, a16d (0555) if it is read-only. 0 means that it is not mounted.
     mode = "a1ed" if answer["writable"] else "a16d" if answer["mounted"] else "0"
     rows = {"link": Row(1, said=answer["said"]) if answer["said"] else Row(0, mode)}
-    for name, path in names.items():
+    for name, path in daemon.PVE_FILES.items():
         text = answer["files"].get(path)
         rows[name] = Row(1, said=answer["errors"].get(path, "")) if text is None else Row(0, text)
     return rows
