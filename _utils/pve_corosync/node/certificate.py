@@ -63,8 +63,7 @@ def is_loadable(text: str | None) -> bool:
 
 def is_damaged() -> bool:
     """Return whether this node's certificate file exists, but holds no certificate."""
-    name = get_name()
-    text = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
+    text = cluster_file.read_etc_pve(get_name())
     return text is not None and not is_loadable(text)
 
 
@@ -119,7 +118,7 @@ def _restore_certificate(old: str, backup: str | None) -> str:
     """Put the old certificate back; return the outcome as part of an error message."""
     name = get_name()
     try:
-        current = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
+        current = cluster_file.read_etc_pve(name)
         if current == old:
             return "the certificate is unchanged"
         replace(current, old)

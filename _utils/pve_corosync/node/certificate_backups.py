@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
-from pve_corosync.node import certificate, cluster_file, etc_pve_client, files
+from pve_corosync.node import certificate, cluster_file, files
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
@@ -89,8 +89,7 @@ def _is_valid_now(earlier: x509.Certificate) -> bool:
 
 
 def _fits_key(earlier: x509.Certificate) -> bool:
-    name = f"nodes/{files.host()}/pve-ssl.key"
-    text = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name] or ""
+    text = cluster_file.read_etc_pve(f"nodes/{files.host()}/pve-ssl.key") or ""
     with contextlib.suppress(ValueError, TypeError, UnsupportedAlgorithm):
         key = serialization.load_pem_private_key(text.encode("latin-1"), password=None)
         return _encode_public_key(key) == _encode_public_key(earlier)

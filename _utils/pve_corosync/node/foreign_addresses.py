@@ -70,7 +70,7 @@ def find_all(layout: Layout, node: Node, admitted: Collection[str], test: bool) 
 
 
 def read_record() -> str | None:
-    return etc_pve_client.read([RECORD], cluster_file.READ_TIMEOUT)[RECORD]
+    return cluster_file.read_etc_pve(RECORD)
 
 
 def write_record(old: str | None, wrong: list[WrongAddress]) -> None:

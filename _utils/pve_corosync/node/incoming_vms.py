@@ -15,9 +15,10 @@ from typing import Any
 
 from pve_corosync.cluster.stalls import list_migrations
 from pve_corosync.node import etc_pve_client, files, processes, replica_guard, storages, subprocesses
+from pve_corosync.node.cluster_file import read_etc_pve
 from pve_corosync.node.processes import Process
 from pve_corosync.node.qemu import query
-from pve_corosync.node.transfer_peers import TransferPeer, read_etc_pve
+from pve_corosync.node.transfer_peers import TransferPeer
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import guests, zfs
 from pve_corosync.tools.connections import Connection

@@ -108,7 +108,7 @@ def _read_data_subnets(text: str) -> list[str]:
     settings = datacenter.settings(text)
     subnets = [*datacenter.data_networks(settings)]
     if not all(row.get("network") for row in settings.values()):
-        record = etc_pve_client.read([datacenter.RECORD], cluster_file.READ_TIMEOUT)[datacenter.RECORD]
+        record = cluster_file.read_etc_pve(datacenter.RECORD)
         subnets += datacenter.list_replaced_subnets(text, record or "")
     return [subnet for subnet in subnets if ip.interface(subnet)]
 
@@ -157,7 +157,7 @@ def ask_members(names: Collection[str]) -> list[Node]:
         return []
     from pve_corosync.node.peers import Peers  # imported late, because few jobs ask other nodes
 
-    text = etc_pve_client.read([".members"], cluster_file.READ_TIMEOUT)[".members"]
+    text = cluster_file.read_etc_pve(".members")
     nodelist = pve.pmxcfs_members(text)["nodelist"] if text else {}
     online = {
         name: row["ip"] for name, row in nodelist.items() if name in names and row["online"] and row["ip"]

@@ -12,8 +12,8 @@ import os
 import time
 
 from pve_corosync.node import files, qemu, subprocesses, tasks
+from pve_corosync.node.cluster_file import read_etc_pve
 from pve_corosync.node.processes import ProcessTable
-from pve_corosync.node.transfer_peers import read_etc_pve
 from pve_corosync.texts import decode_utf8
 from pve_corosync.tools import guests
 from pve_corosync.tools.qemu import MovedDisk, locate_drives, normalize_path

@@ -13,8 +13,8 @@ import os
 from collections.abc import Iterable
 
 from pve_corosync.node import files, replication_state, subprocesses, tasks
+from pve_corosync.node.cluster_file import read_etc_pve
 from pve_corosync.node.processes import Process
-from pve_corosync.node.transfer_peers import read_etc_pve
 from pve_corosync.tools import pve
 from pve_corosync.tools.corosync import OutputError
 from pve_corosync.tools.section_config import parse_sections

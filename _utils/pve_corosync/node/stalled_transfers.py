@@ -29,6 +29,7 @@ from pve_corosync.cluster.stalls import (
     is_unanswered,
 )
 from pve_corosync.node import (
+    cluster_file,
     files,
     incoming_vms,
     replica_guard,
@@ -38,7 +39,7 @@ from pve_corosync.node import (
     transfers,
 )
 from pve_corosync.node.processes import Process, ProcessTable
-from pve_corosync.node.transfer_peers import TransferPeer, find_address, find_member, find_owner, read_etc_pve
+from pve_corosync.node.transfer_peers import TransferPeer, find_address, find_member, find_owner
 from pve_corosync.tools import connections, datacenter
 from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.tasks import can_stop_migration
@@ -224,7 +225,7 @@ def _is_stranded(stall: Stall, given_up: Collection[str] | None) -> bool:
         return is_orphaned_import(stall)
     if stall["cause"] == "orphaned" or given_up is None or stall["peer"] in given_up:
         return True
-    settings = datacenter.settings(read_etc_pve("datacenter.cfg") or "")
+    settings = datacenter.settings(cluster_file.read_etc_pve("datacenter.cfg") or "")
     if subnet := datacenter.find_subnets(settings).get("replication"):
         return not ip.is_in(stall["address"], subnet)
     return find_address(stall["peer"]) not in (None, stall["address"])

@@ -11,7 +11,8 @@ from contextvars import copy_context
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.stalls import Cause, compare_ends
-from pve_corosync.node import cluster_file, etc_pve_client, files, last_pillar, peers, primary_network
+from pve_corosync.node import files, last_pillar, peers, primary_network
+from pve_corosync.node.cluster_file import read_etc_pve
 from pve_corosync.tools import connections, corosync, process_list, ssh
 from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.process_list import ListedProcess
@@ -131,7 +132,3 @@ def find_address(node: str) -> str | None:
     """
     known = primary_network.build_guard((), ())
     return known.names.get(node) or known.published.get(node)
-
-
-def read_etc_pve(name: str) -> str | None:
-    return etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
