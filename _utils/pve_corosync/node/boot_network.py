@@ -32,7 +32,7 @@ IFUPDOWN2_FILES = (
 LINK_FILES = ("/etc/systemd/network/*.link", "/usr/local/lib/systemd/network/*.link")
 
 
-class Unreadable(Exception):
+class Unreadable(files.Failed):
     """The network configuration cannot be read; the exception's message says why."""
 
 
@@ -60,10 +60,7 @@ def list_configured(timeout: float) -> list[str]:
     """Return the static addresses in ``/etc/network/interfaces``, also those of missing cards."""
     listing = subprocesses.output(["ip", "-d", "-j", "addr"], timeout)
     links = boot_addresses.read_links(corosync.ip_rows(listing))
-    try:
-        config = _load_config(files.path(INTERFACES), links, True, timeout)
-    except Unreadable as error:
-        raise files.Failed(str(error)) from error
+    config = _load_config(files.path(INTERFACES), links, True, timeout)
     if config.refusal:
         raise files.Failed(config.refusal)
     return sorted({address for row in config.interfaces.values() for address in row.addresses})

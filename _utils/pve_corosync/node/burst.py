@@ -132,10 +132,9 @@ class Echo:
         self.answered: set[int] = set()
         self.sent_at: dict[int, float] = {}
         self.fastest_s = FIRST_ANSWER_S
-        if self.is_ipv4:
-            self.sock = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP)
-        else:
-            self.sock = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6)
+        family = socket.AF_INET if self.is_ipv4 else socket.AF_INET6
+        protocol = socket.IPPROTO_ICMP if self.is_ipv4 else socket.IPPROTO_ICMPV6
+        self.sock = socket.socket(family, socket.SOCK_RAW, protocol)
         try:
             self.sock.setblocking(False)
             # Let the kernel timestamp the replies, because a busy node reads them late.

@@ -382,16 +382,12 @@ def read_package(folder: str) -> dict[str, bytes]:
     return archive.read_sources(on_disk) if archive else on_disk
 
 
-def _read_sources(folder: str, recursive: bool = False, prefix: str = "") -> dict[str, bytes]:
+def _read_sources(folder: str, recursive: bool = False) -> dict[str, bytes]:
     """Return ``{relative path: content}`` of the Python files. Every check asks, and pathlib is slow."""
-    sources = {}
-    with contextlib.suppress(FileNotFoundError), os.scandir(folder) as entries:  # a sync may be removing it
-        for entry in entries:
-            if entry.name.endswith(".py"):
-                sources[prefix + entry.name] = read(entry.path) or b""
-            elif recursive and entry.name != "__pycache__" and entry.is_dir():
-                sources |= _read_sources(entry.path, recursive, f"{prefix}{entry.name}/")
-    return sources
+    with contextlib.suppress(FileNotFoundError):  # a sync may be removing it
+        paths = [path for path in upgrade.stat_sources(folder, recursive) if path.endswith(".py")]
+        return {os.path.relpath(path, folder): read(path) or b"" for path in paths}
+    return {}
 
 
 def _digest(sources: dict[str, bytes]) -> str:

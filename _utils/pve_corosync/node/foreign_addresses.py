@@ -103,10 +103,7 @@ def _list_nodes_to_ask(networks: Networks, node: Node, admitted: Collection[str]
     known = {*admitted}
     for link in node.running.values():
         known.update(link.values())
-    names: set[str] = set()
-    for addresses in networks.values():
-        names.update(name for name, address in addresses.items() if ip.canonical(address) not in known)
-    return names
+    return {name for row in networks.values() for name in row if ip.canonical(row[name]) not in known}
 
 
 def _is_still_true(wrong: WrongAddress, node: Node) -> bool:

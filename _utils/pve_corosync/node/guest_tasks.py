@@ -39,9 +39,8 @@ def list_missed_starts(configs: Mapping[str, str]) -> list[str]:
     another task since then is left out, because somebody is already taking care of it.
     """
     ended = tasks.list_ended()
-    last = max(
-        (task for task in ended if task.type == START_ALL), key=lambda task: task.started, default=None
-    )
+    starts = [task for task in ended if task.type == START_ALL]
+    last = max(starts, key=lambda task: task.started, default=None)
     if not last or last.started < int(files.booted()) or not has_missed_etc_pve(tasks.read_log(last.upid)):
         return []
     running = tasks.list_running(ProcessTable())

@@ -10,10 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from pve_corosync.cluster.ha_services import AT_REST, Services
-from pve_corosync.node import files, subprocesses, transfers
+from pve_corosync.node import files, subprocesses
 from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import migration
 from pve_corosync.tools.section_config import parse_sections
+from pve_corosync.tools.transfers import is_tunnel
 
 log = logging.getLogger(__name__)
 
@@ -106,7 +107,7 @@ def has_incoming() -> bool:
 
     The target of a migration has no task, only a tunnel process (QemuMigrate.pm).
     """
-    return bool(transfers.find_tunnels(ProcessTable()))
+    return any(map(is_tunnel, ProcessTable().read_commands("qm", "perl").values()))
 
 
 def _query_api(path: str, timeout: float, *options: str) -> tuple[Any, str]:

@@ -256,14 +256,13 @@ def ask_resolver(data: bytes, name: str) -> dict[str, str]:
 def _await_own_name(name: str, wanted: str) -> list[str]:
     """Call :func:`_check_own_name` until it passes, or the resolver has had time to notice the hosts file."""
     end = time.monotonic() + RESOLVER_LAG_S
-    while time.monotonic() < end:
+    while True:
         try:
             return _check_own_name(name, wanted)
         except files.Failed:
             if time.monotonic() >= end:  # a slow resolver is not asked twice
                 raise
         time.sleep(0.1)
-    return _check_own_name(name, wanted)
 
 
 def _check_own_name(name: str, wanted: str) -> list[str]:

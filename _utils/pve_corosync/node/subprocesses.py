@@ -87,7 +87,7 @@ def run(argv: Sequence, timeout: float = 5.0, data: bytes | None = None, kill: b
     begun = time.monotonic()
     pipe = subprocess.PIPE
     try:
-        child = _start(argv, pipe if data else subprocess.DEVNULL, pipe, pipe)
+        child = start(argv, pipe, pipe, pipe if data else subprocess.DEVNULL)
     except OSError as exc:
         return Result(NOT_FOUND, "", f"{argv[0]}: {exc.strerror or exc}", 0.0)
     try:
@@ -163,15 +163,11 @@ def run_all(
         return dict(zip(commands, results))
 
 
-def start(argv: Sequence, out: IO, err: IO) -> subprocess.Popen:
-    """Start one command in a session of its own, with its output in open files.
+def start(argv: Sequence, out: IO | int, err: IO | int, stdin: int = subprocess.DEVNULL) -> subprocess.Popen:
+    """Start one command in a session of its own, with its output in open files or pipes.
 
     Nobody waits for it here, and it lives on when this process ends. Raises OSError if it cannot be started.
     """
-    return _start(argv, subprocess.DEVNULL, out, err)
-
-
-def _start(argv: Sequence, stdin: int, out: IO | int, err: IO | int) -> subprocess.Popen:
     return subprocess.Popen(
         argv, stdin=stdin, stdout=out, stderr=err, env=environment(), start_new_session=True
     )

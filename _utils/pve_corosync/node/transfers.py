@@ -12,12 +12,7 @@ from pve_corosync.node import files, partial_volumes, processes, qemu, replicati
 from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import ssh, system
-from pve_corosync.tools.transfers import (
-    Transfer,
-    find_migration_listeners,
-    identify_transfer,
-    is_tunnel,
-)
+from pve_corosync.tools.transfers import Transfer, find_migration_listeners, identify_transfer
 
 log = logging.getLogger(__name__)
 
@@ -82,15 +77,6 @@ def find_vms(table: ProcessTable) -> dict[Process, Transfer]:
         process: Transfer(kind="receive", pid=process.pid, guest=vmid, job="", volume="", task="")
         for process, vmid in qemu.find_vms(table).items()
         if listeners.intersection(process.list_sockets())
-    }
-
-
-def find_tunnels(table: ProcessTable) -> dict[Process, Transfer]:
-    """Return the tunnel processes of the live migrations to this node. A tunnel names no guest or task."""
-    return {
-        process: Transfer(kind="migration", pid=process.pid, guest="", job="", volume="", task="")
-        for process, argv in table.read_commands("qm", "perl").items()
-        if is_tunnel(argv)
     }
 
 
