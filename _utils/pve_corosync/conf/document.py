@@ -103,9 +103,6 @@ class Document:
         """The file as str with one character per byte, the form in which it crosses Salt."""
         return "".join(self.tree.lines)
 
-    def dump(self) -> bytes:
-        return self.text.encode("latin-1")
-
     def copy(self) -> Document:
         return copy.copy(self)
 

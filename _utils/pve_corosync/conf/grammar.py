@@ -112,9 +112,8 @@ def first_few(problems: Sequence[Problem]) -> list[Problem]:
 class ConfError(ValueError):
     """A corosync.conf, or a change of one, that a reader would refuse; ``.problems`` lists all of them."""
 
-    def __init__(self, problems: str | Iterable[str | Problem], name: str = "corosync.conf") -> None:
-        given = [problems] if isinstance(problems, str) else problems
-        self.problems = [problem(None, one) if isinstance(one, str) else one for one in given]
+    def __init__(self, problems: str | Iterable[Problem], name: str = "corosync.conf") -> None:
+        self.problems = [problem(None, problems)] if isinstance(problems, str) else list(problems)
         super().__init__(
             "; ".join(
                 f"{name}{':' + str(p['line']) if p['line'] else ''}: {p['text']} ({p['reader']})"
@@ -260,7 +259,6 @@ class Tree:
         if self._at is not self.root:
             self._number -= self.lines[-1].endswith("\n")
             self._bad(f"section '{self._at.path[:40]}' is not closed: '}}' missing")
-        self.root.last = len(self.lines)
         self.problems = first_few(self.problems)
 
     def _bad(self, text: str) -> None:

@@ -14,7 +14,7 @@ FAST = {"knet_ping_interval": "200", "knet_ping_timeout": "400"}
 
 def changed(before, document):
     """Return the lines that went and the lines that came, sorted."""
-    lines = conf.diff(before, document.dump()).splitlines()[2:]
+    lines = conf.diff(before, document.text.encode("latin-1")).splitlines()[2:]
     return [sorted(line[1:] for line in lines if line.startswith(sign)) for sign in "-+"]
 
 
@@ -28,15 +28,15 @@ def test_what_is_read():
     assert document.links() == {0: {"addresses": VRACK, "options": {}, "interface": True}}
     assert document.get("quorum.provider") == "corosync_votequorum"
     assert document.get("totem.token") is None and document.get("totem.token", "x") == "x"
-    assert document.text.encode() == document.dump() == PVE
-    assert conf.parse(document.text).dump() == PVE
+    assert document.text.encode() == document.text.encode("latin-1") == PVE
+    assert conf.parse(document.text).text.encode("latin-1") == PVE
 
 
 def test_a_link_is_added_as_pve_would_write_it_and_removed_without_a_trace():
     document = conf.parse(PVE)
     document.set_link(2, PUBLIC, FAST)
     links = {0: {"addresses": VRACK}, 2: {"addresses": PUBLIC, "options": FAST}}
-    assert document.dump() == pve_form.render("prod", NODES, links, 5)
+    assert document.text.encode("latin-1") == pve_form.render("prod", NODES, links, 5)
     assert changed(PVE, document) == [
         [],
         [
@@ -50,9 +50,9 @@ def test_a_link_is_added_as_pve_would_write_it_and_removed_without_a_trace():
         ],
     ]
     assert document.links()[2] == {"addresses": PUBLIC, "options": FAST, "interface": True}
-    assert conf.lint(document.dump()) == []
+    assert conf.lint(document.text.encode("latin-1")) == []
     document.remove_link(2)
-    assert document.dump() == PVE
+    assert document.text.encode("latin-1") == PVE
 
 
 def test_links_stay_in_order_whatever_the_order_of_the_edits():
@@ -60,13 +60,13 @@ def test_links_stay_in_order_whatever_the_order_of_the_edits():
     for document, order in ((one, (1, 2, 3)), (other, (3, 1, 2))):
         for link in order:
             document.set_link(link, {node: f"10.{link}.0.{at}" for at, node in enumerate(VRACK)}, {})
-    assert one.dump() == other.dump() and list(one.links()) == [0, 1, 2, 3]
+    assert one.text.encode("latin-1") == other.text.encode("latin-1") and list(one.links()) == [0, 1, 2, 3]
 
 
 def test_an_existing_link_gets_exactly_these_addresses_and_options():
     document = conf.parse(PVE)
     document.set_link(0, VRACK, {**FAST, "knet_link_priority": "10"})
-    before = document.dump()
+    before = document.text.encode("latin-1")
     document.set_link(0, {**VRACK, "pve2": "10.66.0.9"}, {"knet_link_priority": "20"})
     assert changed(before, document) == [
         [
@@ -79,7 +79,7 @@ def test_an_existing_link_gets_exactly_these_addresses_and_options():
     ]
     assert document.links()[0]["options"] == {"knet_link_priority": "20"}
     document.set_link(0, VRACK, {})
-    assert document.dump() == PVE
+    assert document.text.encode("latin-1") == PVE
 
 
 @pytest.mark.parametrize("eol", [b"\n", b"\r\n"])
@@ -112,7 +112,7 @@ def test_a_handwritten_file_keeps_its_style(eol):
         .replace(b"\t\tnodeid: 1\n", b"\t\tnodeid: 1\n\t\tname: pve1\n\t\tring2_addr: 10.2.0.1\n")
         .replace(b"ring0_addr: 10.66.0.2\n", b"ring0_addr: 10.66.0.2\n\t\tring2_addr: 10.2.0.2\n")
     )
-    assert document.dump() == expected.replace(b"\n", eol)
+    assert document.text.encode("latin-1") == expected.replace(b"\n", eol)
 
 
 def test_merged_and_repeated_parts_are_read_as_corosync_reads_them():
@@ -126,18 +126,18 @@ def test_merged_and_repeated_parts_are_read_as_corosync_reads_them():
     assert document.links()[0]["options"] == {"mcastport": "8", "knet_link_priority": "3"}
     assert document.nodes()["pve1"]["addresses"] == {0: "10.9.9.9"}
     document.set("totem.token", 3000)
-    assert document.get("totem.token") == "3000" and b"token: 1000" in document.dump()
+    assert document.get("totem.token") == "3000" and b"token: 1000" in document.text.encode("latin-1")
     document.set_link(0, document.links()[0]["addresses"], {"mcastport": "8"})
     assert document.links()[0]["options"] == {"mcastport": "8"}
     document.remove("totem.token")
-    assert document.get("totem.token") is None and b"token" not in document.dump()
+    assert document.get("totem.token") is None and b"token" not in document.text.encode("latin-1")
 
 
 def test_a_node_that_goes_by_its_address_keeps_its_name_when_that_changes():
     data = PVE.replace(b"    name: pve1\n", b"").replace(b"    name: pve2\n", b"")
     same, other, gone = conf.parse(data), conf.parse(data), conf.parse(data)
     same.set_link(0, {"10.66.0.1": "10.66.0.1", "10.66.0.2": "10.66.0.2"}, {})
-    assert same.dump() == data
+    assert same.text.encode("latin-1") == data
     other.set_link(0, {"10.66.0.1": "10.67.0.1", "10.66.0.2": "10.66.0.2"}, {})
     assert other.nodes()["10.66.0.1"]["addresses"] == {0: "10.67.0.1"} and "10.66.0.2" in other.nodes()
     assert changed(data, other) == [
@@ -153,20 +153,26 @@ def test_a_node_goes():
     assert list(document.nodes()) == ["pve1", "pve2", "pve15"]
     document.remove_node("pve15")
     document.remove_node("nobody")
-    assert document.dump() == PVE
+    assert document.text.encode("latin-1") == PVE
 
 
 def test_every_config_version_line_follows():
     data = PVE.replace(b"  config_version: 5\n", b"  config_version: 5\n  config_version: 6\n")
     document = conf.parse(data)
     document.set_version(9)
-    assert document.dump().count(b"config_version: 9") == 2 and conf.pmxcfs_version(document.dump()) == 9
+    assert (
+        document.text.encode("latin-1").count(b"config_version: 9") == 2
+        and conf.pmxcfs_version(document.text.encode("latin-1")) == 9
+    )
 
 
 def test_sections_that_are_missing_are_made():
     document = conf.parse(b"")
     assert (
-        document.dump() == b"" and document.version == 0 and document.nodes() == {} and document.links() == {}
+        document.text.encode("latin-1") == b""
+        and document.version == 0
+        and document.nodes() == {}
+        and document.links() == {}
     )
     document.set("quorum.device.net.host", "10.0.0.9")
     document.set_version(1)
@@ -174,7 +180,7 @@ def test_sections_that_are_missing_are_made():
     assert conf.parse(b"totem {\n}").version == 0
     open_end = conf.parse(b"totem {\r\n}")
     open_end.set("quorum.votes", 1)
-    assert open_end.dump() == b"totem {\r\n}\r\n\r\nquorum {\r\n  votes: 1\r\n}\r\n"
+    assert open_end.text.encode("latin-1") == b"totem {\r\n}\r\n\r\nquorum {\r\n  votes: 1\r\n}\r\n"
 
 
 @pytest.mark.parametrize(
@@ -205,7 +211,7 @@ def test_a_refused_change_leaves_everything_as_it_was(act, wanted):
         act(document)
     assert wanted in str(caught.value), caught.value
     assert all(set(entry) == {"line", "text", "reader"} for entry in caught.value.problems)
-    assert document.dump() == PVE
+    assert document.text.encode("latin-1") == PVE
 
 
 def test_all_that_is_wrong_with_a_file_is_said_at_once_with_its_line():
@@ -234,7 +240,7 @@ def test_the_file_that_pve_would_write():
 def test_diff():
     document = conf.parse(PVE)
     document.set_version(6)
-    text = conf.diff(PVE, document.dump(), "x")
+    text = conf.diff(PVE, document.text.encode("latin-1"), "x")
     assert text.startswith("--- x (old)\n+++ x (new)\n@@ ")
     assert "\n-  config_version: 5\n+  config_version: 6\n" in text and text.endswith("\n")
     assert conf.diff(PVE, PVE) == ""

@@ -67,7 +67,7 @@ def agree(data, folder):
     if line is not None:
         assert ours == line, (data, tree.problems)
     if accepted:
-        assert conf.parse(data).dump() == data
+        assert conf.parse(data).text.encode("latin-1") == data
     else:
         with pytest.raises(conf.ConfError):
             conf.parse(data)
@@ -212,7 +212,7 @@ def test_an_edit_is_accepted_touches_its_lines_only_and_can_be_taken_back(tmp_pa
     document.set_link(link, {"pve1": address}, {"knet_ping_interval": "200", "knet_ping_timeout": "400"})
     document.set_version(new)
     document.set("totem.token", 4000)
-    edited = document.dump()
+    edited = document.text.encode("latin-1")
     accepted, line = corosync(edited, tmp_path)
     assert accepted, (edited, line)
     old, after = data.split(b"\n"), edited.split(b"\n")
@@ -229,8 +229,8 @@ def test_an_edit_is_accepted_touches_its_lines_only_and_can_be_taken_back(tmp_pa
     again.set_link(link, {"pve1": address}, {"knet_ping_timeout": "400", "knet_ping_interval": "200"})
     again.set_version(new)
     again.set("totem.token", "4000")
-    assert again.dump() == edited
+    assert again.text.encode("latin-1") == edited
     document.remove_link(link)
     document.remove("totem.token")
     document.set_version(5)
-    assert document.dump() == data
+    assert document.text.encode("latin-1") == data
