@@ -39,12 +39,7 @@ def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) 
     facts = minion.functions["corosync.facts"]()
     note = stored_records.read(files.path(NOTE_FILE), noop_proof.NOTE_SCHEMA)
     version = Node("", facts).runtime.get("version")
-    result: dict[str, Any] = {
-        "unproved": [],
-        "version": version,
-        "note": noop_proof.build_note(facts),
-        "away": None,
-    }
+    result: dict[str, Any] = {"version": version, "note": noop_proof.build_note(facts), "away": None}
     try:
         pillar, warnings = minion.load_pillar()
         if problems := last_good.list_validation_errors(warnings):

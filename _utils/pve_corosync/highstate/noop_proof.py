@@ -49,11 +49,8 @@ def list_unproved(facts: dict, layout: Layout, node_name: str, note: object = No
     """
     node = Node(node_name, facts)
     if node_name not in layout.nodes or node.called != node_name:
-        return [
-            format_message(
-                "unproved-name" if node.called else "unproved-name/none", name=node.called, own=node_name
-            )
-        ]
+        key = "unproved-name" if node.called else "unproved-name/none"
+        return [format_message(key, name=node.called, own=node_name)]
     if not node.runs or not node.tells_quorum:
         return [format_message("unproved-stopped")]
     reasons = list(node.problems)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from pve_corosync.findings import format_with_remedy, refusal
+from pve_corosync.findings import errors, format_with_remedy, refusal
 from pve_corosync.highstate.auto_failback import FailbackDecision
 from pve_corosync.highstate.rebuild_request import request_rebuild
 from pve_corosync.messages import format_message
@@ -95,11 +95,8 @@ def remove_backup_link(
     """Remove the backup link if all names have moved; the arguments are those of :func:`enforce_layout`."""
     report: Report = functions["corosync.apply"](layout, **_complete_options(layout, options))
     if report["result"] == "already":
-        return {
-            "comment": format_message(
-                "backup-link/kept" if report.get("backup_links") else "backup-link/none"
-            )
-        }
+        key = "backup-link/kept" if report.get("backup_links") else "backup-link/none"
+        return {"comment": format_message(key)}
     result = _build_result(report, test=False)
     del result["has_backup"]
     return result
@@ -161,9 +158,7 @@ def _try_failback(
 
 
 def _describe_refusal(key: str, report: Report) -> str:
-    return format_message(
-        key, why=[item["text"] for item in report["findings"] if item["severity"] == "error"]
-    )
+    return format_message(key, why=[item["text"] for item in errors(report["findings"])])
 
 
 def _build_result(report: Report, test: bool) -> dict[str, Any]:
