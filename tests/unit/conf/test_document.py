@@ -162,18 +162,13 @@ def test_every_config_version_line_follows():
     document.set_version(9)
     assert (
         document.text.encode("latin-1").count(b"config_version: 9") == 2
-        and conf.pmxcfs_version(document.text.encode("latin-1")) == 9
+        and conf.pmxcfs_version(document.text) == 9
     )
 
 
 def test_sections_that_are_missing_are_made():
     document = conf.parse(b"")
-    assert (
-        document.text.encode("latin-1") == b""
-        and document.version == 0
-        and document.nodes() == {}
-        and document.links() == {}
-    )
+    assert document.text == "" and document.version == 0 and document.nodes() == {} and document.links() == {}
     document.set("quorum.device.net.host", "10.0.0.9")
     document.set_version(1)
     assert document.get("quorum.device.net.host") == "10.0.0.9"
