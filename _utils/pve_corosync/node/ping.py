@@ -96,10 +96,8 @@ def ping_briefly(
     ]
     wait(futures, BRIEF_S)
     wait(promising, PROMISING_S - BRIEF_S)
-    results: dict[str, bool | None] = {}
-    for future in wait(futures, 0).done:
-        results |= future.result()
-    return results
+    finished = wait(futures, 0).done
+    return {address: answer for future in finished for address, answer in future.result().items()}
 
 
 def find_source(address: str) -> str:
