@@ -15,8 +15,9 @@ from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.plan import phases
+from pve_corosync.watch.mails import queue_notice
 from pve_corosync.watch.state import DAY_S
-from pve_corosync.watch.store import Mail, WatchStore
+from pve_corosync.watch.store import WatchStore
 
 #: seconds to wait for the nodes, which all write to the same file.
 WAIT_S = 30
@@ -33,21 +34,15 @@ def restore(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore, obs
     exposed = [node.name for node in ready if node.has_open_ports]
     if errors := _call(managed, exposed, "pve_firewall.close_ports"):
         item = found("firewall-missing", "failed", nodes=[*errors], words={"error": min(errors.values())})
-        _queue_mail(store, "mail-subject/ports", item["code"], [item["text"], item["remedy"]])
+        queue_notice(store, "mail-subject/ports", f"{item['text']}\n{item['remedy']}", item["code"], DAY_S)
     if nodes := [node.name for node in ready if node.lacks_access_entries]:
         errors = _call(managed, nodes, "pve_firewall.restore_access")
         key = "mail/firewall-lost" if errors else "mail/firewall-restored"
         reasons = [f"{name}: {text}" for name, text in errors.items()]
         lines = [format_message(key), *reasons, format_message("firewall-rewritten/cause")]
-        _queue_mail(store, "mail-subject/firewall", key, lines)
+        queue_notice(store, "mail-subject/firewall", "\n".join(lines), key, DAY_S)
 
 
 def _call(managed: ManagedCluster, nodes: list[str], function: str) -> dict[str, str]:
     """Return ``{node: error}`` of a call."""
     return phases.values(nodes, managed.call_nodes(nodes, function, {}, WAIT_S))[1] if nodes else {}
-
-
-def _queue_mail(store: WatchStore, subject_key: str, key: str, lines: list[str]) -> None:
-    if store.load().senders:
-        subject = format_message(subject_key, cluster=store.name)
-        store.queue_mail(Mail(subject=subject, body="\n".join(lines), key=key, seconds=DAY_S))

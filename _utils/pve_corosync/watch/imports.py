@@ -62,13 +62,13 @@ def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore,
         managed.call_nodes(unguarded, "pvesr.guard_replicas", {}, WAIT_S)
     for item in ended:
         store.fire(item["code"], Decision("nothing", item).to_dict())
-    mails.queue_ended_vms(store, ended)
+    # The VM of an ended QEMU may need a start. The import of a disk leaves nothing to do at night.
+    qemus = [item for item in ended if not item["data"]["volume"]]
+    mails.queue_on_vms(store, "mail-subject/qemu-ended", qemus)
     dangers = check_receives(add_moved_disks(managed, observed.with_nodes(*left)))
     if not dangers:
         store.remove_import_note()
-        if not ended:
-            return {}
-        return _conclude(store, ended[-1], was_fired=True) | {"findings": ended}
+        return _conclude(store, ended[-1], was_fired=True) | {"findings": ended} if ended else {}
     first = dangers[0]
     advice: dict[str, Any] = {"command": first.get("command", ""), "remedy": first["remedy"]}
     item = found("watch-import", words={"what": first["text"]}, **advice, **first["data"])
@@ -133,7 +133,8 @@ def _report_dangers(store: WatchStore, item: Finding, dangers: list[Finding]) ->
         return False
     known = note["text"] if note else ""
     news = [row for row in dangers if row["text"] not in known and "error" not in row["data"]]
-    mails.queue_endangered_vms(store, [row for row in news if row["code"] in (HALF_WRITTEN, MOVE_FAILED)])
+    losses = [row for row in news if row["code"] in (HALF_WRITTEN, MOVE_FAILED)]
+    mails.queue_on_vms(store, "mail-subject/endangered", losses)
     store.fire(item["code"], Decision("nothing", item).to_dict())
     store.save_import_note(text, now)
     return True

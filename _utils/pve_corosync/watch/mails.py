@@ -14,6 +14,7 @@ import logging
 import re
 import time
 from dataclasses import replace
+from typing import Any
 
 from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.cluster import Cluster
@@ -190,35 +191,31 @@ def queue_failed_probe(store: WatchStore, state: State, ended: dict) -> State:
     return queue_mail(store, state, subject, "\n\n".join(paragraphs), "probe")
 
 
-def queue_ended_vms(store: WatchStore, ended: list[Finding]) -> None:
-    """Queue a mail on the orphaned QEMUs that the watch has ended, because their VMs may need a start.
+def queue_notice(
+    store: WatchStore, subject_key: str, body: str, key: str = "", seconds: float = SAME_NEWS_S, **words: Any
+) -> None:
+    """Queue a mail that goes without status, if the watch sends mails.
 
-    :param ended: The findings ``watch-import-ended``. The import of a disk leaves nothing to do at night.
+    :param key: Identifies the news for ``seconds``, as in :func:`queue_mail`. The default is the subject.
+    :param words: Further fields of the subject.
     """
-    _queue_on_vms(store, "mail-subject/qemu-ended", [item for item in ended if not item["data"]["volume"]])
-
-
-def queue_endangered_vms(store: WatchStore, dangers: list[Finding]) -> None:
-    """Queue a mail on the VMs that lose data unless the operator acts."""
-    _queue_on_vms(store, "mail-subject/endangered", dangers)
+    if store.load().senders:
+        subject = format_message(subject_key, cluster=store.name, **words)
+        store.queue_mail(Mail(subject=subject, body=body, key=key or subject, seconds=seconds))
 
 
 def queue_stop(store: WatchStore, findings: list[Finding]) -> None:
     """Queue a mail if a run of the watch has left Corosync stopped on nodes, because HA may reset them."""
     for item in findings:
-        is_stop = item["code"] in ("stepped-back", "watch-stop") and item["data"]["outcome"] == "done"
-        if is_stop and store.load().senders:
-            subject = format_message("mail-subject/stopped", cluster=store.name, nodes=item["data"]["nodes"])
-            store.queue_mail(Mail(subject=subject, body=_format(item), key=subject, seconds=SAME_NEWS_S))
+        if item["code"] in ("stepped-back", "watch-stop") and item["data"]["outcome"] == "done":
+            queue_notice(store, "mail-subject/stopped", _format(item), nodes=item["data"]["nodes"])
 
 
-def _queue_on_vms(store: WatchStore, subject_key: str, findings: list[Finding]) -> None:
-    if findings and store.load().senders:
-        guests = [*dict.fromkeys(item["data"]["guest"] for item in findings)]
-        subject = format_message(subject_key, cluster=store.name, guests=guests)
-        body = "\n\n".join(map(_format, findings))
+def queue_on_vms(store: WatchStore, subject_key: str, findings: list[Finding]) -> None:
+    """Queue one mail with some findings on VMs, if there are any."""
+    if guests := [*dict.fromkeys(item["data"]["guest"] for item in findings)]:
         key = " ".join([findings[0]["code"], *guests])
-        store.queue_mail(Mail(subject=subject, body=body, key=key, seconds=SAME_NEWS_S))
+        queue_notice(store, subject_key, "\n\n".join(map(_format, findings)), key, guests=guests)
 
 
 def exclude_members_without_mail(managed: ManagedCluster, observed: Cluster) -> None:
