@@ -70,32 +70,40 @@ def _round_times(times: dict[str, Any]) -> dict[str, float]:
     return {name: round(at, 2) for name, at in times.items() if at}
 
 
-class WatchAction:
-    """The run that executes one decision. The caller holds the watch's lock.
+def _build_report(
+    name: str, ok: bool, findings: list[Finding], steps: dict[str, dict[str, Any]], times: dict[str, Any]
+) -> Report:
+    """Return the report of a run of the watch.
 
-    :param kept: The store of the watch's files and events.
-    :param seen: The nodes' answers on which the decision is based.
-    :param keep: A function that saves the state, and the time at which the next check is due.
+    :param name: What the summary calls the run.
+    :param steps: The outcomes of the link change (``links``) and of the whole run (``way``). In other reports
+        this key is a list, hence the type error.
     """
+    return {
+        "summary": f"{name}: {'done' if ok else 'not done'}",
+        "findings": findings,
+        "steps": steps,  # type: ignore[typeddict-item]
+        "times": _round_times(times),
+        "retcode": exit_codes.OK if ok else exit_codes.FAILED,
+    }
 
-    def __init__(
-        self,
-        managed: managed_cluster.ManagedCluster,
-        request: Request,
-        policy: WatchPolicy,
-        kept: WatchStore,
-        seen: Answers,
-        keep: Callable[[State, float, Answers], None],
-    ):
-        self.managed = managed
-        self.request = request
-        self.policy = policy
-        self.kept = kept
-        self.seen = seen
-        self.keep = keep
-        self.layouts = request.config.layouts
-        self.home = request.config.default_layout
-        self.may_choose = auto_layout.can_choose_layout(policy, self.layouts)
+
+@dataclasses.dataclass
+class WatchAction:
+    """The run that executes one decision. The caller holds the watch's lock."""
+
+    managed: managed_cluster.ManagedCluster
+    request: Request
+    policy: WatchPolicy
+    kept: WatchStore
+    seen: Answers  #: the nodes' answers on which the decision is based
+    keep: Callable[[State, float, Answers], None]  #: saves the state, and when the next check is due
+
+    def __post_init__(self) -> None:
+        self.layouts = self.request.config.layouts
+        self.home = self.request.config.default_layout
+        #: who has started the run, for the first line of its journal
+        self.about: dict[str, Any] = {"by": self.managed.master.user or "watch", "pid": os.getpid()}
 
     def carry_out(
         self, decision: decisions.Decision, fields: dict[str, Any], state: State, times: dict[str, Any]
@@ -157,12 +165,11 @@ class WatchAction:
             times["way"] = ended
         elif moved:
             times["links"] = ended
-        times = _round_times(times)
         is_owed = is_reload_owed(moved.get("findings", []))
         state = followup.after(state, decision, ok, links_ok, ended, is_owed)
         if was_refused := can_earn_ban(moved.get("findings", [])):
             state = followup.give_up(state)
-        state = dataclasses.replace(state, times=times)
+        state = dataclasses.replace(state, times=_round_times(times))
         if has_outage := _has_met_outage(moved):
             state = dataclasses.replace(state, suspect=suspicion.adopt_outage(self.policy.hold, ended))
         next_check = state.goal.next if state.goal and not has_outage else ended
@@ -177,15 +184,8 @@ class WatchAction:
         mails.queue_stop(self.kept, moved.get("findings", []))
         if goal:
             self.kept.save(mails.note_move(state, goal, findings))
-        return layout, {
-            "summary": f"{decision.do} to {layout}: {'done' if ok else 'not done'}",
-            "findings": findings,
-            # In other reports ``steps`` is a list, hence the type error. Here it is a dict with the outcomes
-            # of the link change (``links``) and of the whole run (``way``).
-            "steps": self._steps(moved, links),  # type: ignore[typeddict-item]
-            "times": times,
-            "retcode": exit_codes.OK if ok else exit_codes.FAILED,
-        }
+        steps = self._steps(moved, links if links_ok else None)
+        return layout, _build_report(f"{decision.do} to {layout}", ok, findings, steps, times)
 
     def _describe_failure(self, moved: Report) -> str:
         """Return the first error of the failed run. The summary of a refused run has it already."""
@@ -218,9 +218,8 @@ class WatchAction:
                 if self.seen.runs not in (None, cluster_store.list_journals(managed.folder)):
                     # Refuse: another run has begun since the check, and may have changed the links.
                     raise RunError(found("watch-run-under-way", "master"))
-                about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
                 known = (self.seen.with_dead_locks, self.seen.findings)
-                return TimerRun(request, managed).execute(known, **about)
+                return TimerRun(request, managed).execute(known, **self.about)
 
         findings = self._ha_refuses(request, self.seen.observed, state)
         ran: Report = {"retcode": exit_codes.FAILED} if findings else salt_master.reported("apply", run, {})
@@ -257,9 +256,8 @@ class WatchAction:
 
         def run() -> Report:
             with managed.lock():
-                about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
                 is_outdated = node in list_outdated(self.seen.findings)
-                return RejoinRun(request, managed, node, is_outdated).execute(members, **about)
+                return RejoinRun(request, managed, node, is_outdated).execute(members, **self.about)
 
         ran = salt_master.reported("apply", run, {})
         ok = ran["retcode"] == exit_codes.OK
@@ -276,8 +274,7 @@ class WatchAction:
 
         def run() -> Report:
             with managed.lock(has_outage=lambda: True):
-                about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
-                return stalling_nodes.StopRun(request, managed).execute(self.seen.facts, nodes, **about)
+                return stalling_nodes.StopRun(request, managed).execute(self.seen.facts, nodes, **self.about)
 
         ran = salt_master.reported("apply", run, {})
         outcome = ran["findings"][0]
@@ -300,13 +297,8 @@ class WatchAction:
         """
         ok = ran["retcode"] == exit_codes.OK
         links = {"retcode": ran["retcode"], "report": ran.get("summary", ""), "jid": self.managed.master.jid}
-        return {
-            "summary": f"{name}: {'done' if ok else 'not done'}",
-            "findings": findings,
-            "steps": {"links": links, "way": links} if ok else {"links": links},  # type: ignore[typeddict-item]
-            "times": _round_times(times),
-            "retcode": exit_codes.OK if ok else exit_codes.FAILED,
-        }
+        steps = {"links": links, "way": links} if ok else {"links": links}
+        return _build_report(name, ok, findings, steps, times)
 
     def _request(self, layout: str) -> Request:
         """Return the request for the run to a layout.
@@ -346,9 +338,7 @@ class WatchAction:
                 loss_s = max(loss_s, step.block["until_s"])
         refused = followup.ha_refuses(loss_s, self.seen.facts, state, time.time())
         # If the plan has errors, let the run start. It then refuses by itself, and reports all reasons.
-        if not refused or errors(plan.findings):
-            return []
-        return [refused]
+        return [refused] if refused and not errors(plan.findings) else []
 
     def _move(self, request: Request, state: State) -> Report:
         """Run the failover or failback as ``corosync.failover`` does, and return its report.
@@ -376,9 +366,9 @@ class WatchAction:
                 if cluster_store.list_journals(managed.folder) == self.seen.runs:
                     known = (self.seen.with_dead_locks, self.seen.findings)
                 no_screen = ProgressScreen(lambda text: None, managed.elapsed)
-                about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
-                about["ends_fault"] = bool(state.goal and state.goal.faults)
-                if self.may_choose and request.layout.name != self.home and not request.keeps_links:
+                about: dict[str, Any] = self.about | {"ends_fault": bool(state.goal and state.goal.faults)}
+                may_choose = auto_layout.can_choose_layout(self.policy, self.layouts)
+                if may_choose and request.layout.name != self.home and not request.keeps_links:
                     about["may_switch"] = may_switch
                 command = format_master_command(request)
                 run = FailoverRun(request, managed, no_screen, command, observation=known, **about)
@@ -392,12 +382,12 @@ class WatchAction:
         The result has the link change under ``links``. If that has succeeded, ``way`` has the whole run.
 
         :param moved: The report of the failover; ``{}`` if none was started.
-        :param links: The first phase of that report, which changes the links.
+        :param links: The first phase of that report, which changes the links; None unless it has succeeded.
         """
         if not moved:
             return {}
         whole = {"retcode": moved["retcode"], "report": "\n".join(render.format_report(moved))}
         jid = self.managed.master.jid
-        if not links or links["retcode"] != exit_codes.OK:
+        if not links:
             return {"links": whole | {"jid": jid}}
         return {"links": {"retcode": exit_codes.OK, "report": links["summary"], "jid": jid}, "way": whole}
