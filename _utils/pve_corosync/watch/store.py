@@ -194,17 +194,16 @@ class WatchStore:
     def remove_mail(self, path: str) -> None:
         files.remove(path)
 
-    def record_check(self, minions: Iterable[str], due: float | None, checked_at: float) -> None:
+    def record_check(self, minions: Iterable[str], due: float, checked_at: float) -> None:
         """Write the note from which the reactor decides whether a beacon event starts another check.
 
         :param minions: The cluster's minions; each gets a file. Their ids have passed the pillar's schema,
             and so are safe in a file name.
-        :param due: When the next check is due. It is limited to :data:`ROUTINE_S` from now, also if None.
+        :param due: When the next check is due. It is limited to :data:`ROUTINE_S` from now.
         :param checked_at: When this check asked the nodes. It has missed any later change.
         """
         minions = sorted(minions)
-        latest = time.time() + ROUTINE_S
-        due = latest if due is None else min(due, latest)
+        due = min(due, time.time() + ROUTINE_S)
         row = {"lock": self._path(LOCK), "due": due, "looked": checked_at, "minions": minions}
         for minion in minions:
             lookup.write(os.path.join(self.base, NOTES, f"{minion}.json"), row)

@@ -143,9 +143,8 @@ def build_watch_status(
         armed = False
         text = format_message("watch/blocked", why=state.blocked.blocker.text)
     else:
-        text = format_message(
-            "watch/armed" if used < policy.at_most else "watch/limit", used=used, most=policy.at_most
-        )
+        key = "watch/armed" if used < policy.at_most else "watch/limit"
+        text = format_message(key, used=used, most=policy.at_most)
     last_check = ""
     if check and kind not in ("off", "silent", "paused"):
         remedy = format_message("watch/remedy", remedy=check["remedy"]) if check.get("remedy") else ""

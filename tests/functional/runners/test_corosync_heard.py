@@ -269,7 +269,7 @@ def test_a_sign_of_life_starts_only_what_is_due(opts, started):
 def test_every_minion_that_a_pillar_may_name_is_heard(opts, started, minion):
     assert ODD_MINION_ID.fullmatch(minion)
     master = types.SimpleNamespace(state_dir=lambda: f"{opts['cachedir']}/pve-corosync")
-    store.WatchStore(master, "prod").record_check([minion], None, time.time())
+    store.WatchStore(master, "prod").record_check([minion], time.time() + 2000, time.time())
     assert heard.event(minion, "alive") == "nothing to do"
     assert heard.event(minion, "change", True) == "started"
 
