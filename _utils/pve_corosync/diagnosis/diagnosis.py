@@ -22,7 +22,7 @@ from pve_corosync.commands import Console
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.diagnosis.failback_wait import list_uptimes
 from pve_corosync.diagnosis.failover_search import Failover, search_failover
-from pve_corosync.diagnosis.pillar_edit import PillarEdit, find_pillar_edit
+from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.findings import Finding, errors
 from pve_corosync.history.journal import find_closed_networks
 from pve_corosync.messages import format_message, name_nodes
@@ -94,9 +94,8 @@ class Diagnosis:
     :param fast: The ping interval and timeout of a temporary link that is added while nodes do not see each
         other; see ``plan.planner.plan``.
     :param on_node: The console on which the suggested commands must work, or None if there is a master.
-    :param planned: The planned failover, from ``pinned_layout.get_planned_failover``.
     :param away: The nodes of the pillar that have not joined the cluster yet.
-    :param edit: The edit of the pillar that is not applied yet, from ``find_pillar_edit``.
+    :param config: The parsed pillar. Without it, a planned failover and an edit of the pillar go unnoticed.
     """
 
     def __init__(
@@ -111,9 +110,7 @@ class Diagnosis:
         fast: FastPing | None = None,
         now: float | None = None,
         on_node: Console | None = None,
-        planned: dict[str, Any] | None = None,
         away: Iterable[str] = (),
-        edit: PillarEdit | None = None,
         may_derive: bool = True,
         config: ClusterConfig | None = None,
         watched_since: float | None = None,
@@ -127,16 +124,16 @@ class Diagnosis:
         self.fast_ping = fast
         self.now = time.time() if now is None else now
         self.on_node = on_node
-        self.edit = edit
+        #: the edit of the pillar that is not applied yet
+        self.edit = find_pillar_edit(config, observed, self.skip) if config else None
         self.config = config  #: if None, the verdict does not say what highstate will do
         #: the time from which the watch counts the networks as stable for its failback. None if the caller
         #: passes none, as when the watch awaits no failback.
         self.watched_since = watched_since
         self.may_derive = may_derive  #: whether a failover may go to a derived layout
+        planned = pinned_layout.get_planned_failover(config, observed) if config else None
         #: the end time and the reason of a planned failover, as text; "" if there is no such failover.
-        self.planned_text = ""
-        if planned and self.now < planned["until"]:
-            self.planned_text = on_purpose(planned, self.now)
+        self.planned_text = on_purpose(planned, self.now) if planned and self.now < planned["until"] else ""
         self.position = locate(observed, self.layouts)
         if self.skip and not self.position.active:
             active = locate(observed.without(self.skip), self.layouts).active
@@ -144,7 +141,7 @@ class Diagnosis:
         self.active_layouts = self.position.active
         #: the name of the active layout if it is not the pillar's, with or without a failover; else "".
         self.active_layout = self.position.current if self.position.is_off_home else ""
-        self.layout = self.layouts[self.active_layout or (edit.layout if edit else wanted)]
+        self.layout = self.layouts[self.active_layout or (self.edit.layout if self.edit else wanted)]
         self.name = self.layout.cluster_name
         removed = [item["data"]["node"] for item in self.findings if item["code"] == "node-not-in-cluster"]
         self.members = [node for node in self.layout.nodes if node not in (*self.skip, *removed, *away)]
@@ -457,12 +454,6 @@ def diagnose_request(
     config = request.config
     # An error that the operator overrides with force= does not stop the run, so it must not be the verdict.
     unforced = [item for item in findings if item["severity"] != "error" or errors([item], request.force)]
-    more |= {
-        "config": config,
-        "skip": request.skip,
-        "fast": config.fast_ping,
-        "planned": pinned_layout.get_planned_failover(config, observed),
-        "edit": find_pillar_edit(config, observed, request.skip),
-        "away": [name for name in request.minions if name not in request.layout.nodes],
-    }
+    away = [name for name in request.minions if name not in request.layout.nodes]
+    more |= {"config": config, "skip": request.skip, "fast": config.fast_ping, "away": away}
     return Diagnosis(observed, config.layouts, config.default_layout, findings=unforced, **more)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Iterable
-from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
@@ -19,7 +18,6 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.firewall_rules import check_open_ports
 from pve_corosync.diagnosis.moved_names import check_open_subnets
-from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.diagnosis.pillar_fit import check_pillar_fit
 from pve_corosync.diagnosis.receives import put_receives_first
 from pve_corosync.diagnosis.recommendations import list_recommendations
@@ -82,20 +80,18 @@ def build_status(
                 observed = drop_dead_locks(observed, yielding)[0]
                 past = [run for run in past if run["jid"] not in yielding]
         report["in_force"], problems = compare_layouts(layouts, wanted, observed, skip)
-        report["networks"] = state_rows.list_network_states(observed.toward(layouts[wanted], skip))
-        report["traffic"] = find_traffic_links(observed.toward(layouts[wanted], skip))
-        problems += check_guest_disks(observed.toward(layouts[wanted], skip))
-        problems += check_open_ports(observed.toward(layouts[wanted], skip))
-        findings = ordered(findings + problems + check_storages(observed.toward(layouts[wanted], skip)))
+        cluster = observed.toward(layouts[wanted], skip)
+        report["networks"] = state_rows.list_network_states(cluster)
+        report["traffic"] = find_traffic_links(cluster)
+        problems += [*check_guest_disks(cluster), *check_open_ports(cluster), *check_storages(cluster)]
+        findings = ordered(findings + problems)
         planned = pinned_layout.get_planned_failover(config, observed)
         report["planned"] = planned if planned and time.time() < planned["until"] else None
-        options: dict[str, Any] = {"skip": skip, "past": past, "fast": config.fast_ping, "planned": planned}
-        options |= {"edit": find_pillar_edit(config, observed, skip), "watched_since": watched_since}
+        options = {"skip": skip, "past": past, "fast": config.fast_ping, "watched_since": watched_since}
         diagnosed = verdict.verdict(observed, layouts, wanted, findings=findings, config=config, **options)
         if run := verdict.at_work(observed, past):
             findings = [all_rules.patient(item, run["txn"]) for item in findings]
         if diagnosed["kind"] == "healthy":
-            cluster = observed.toward(layouts[wanted], skip)
             findings += check_pillar_fit(layouts, cluster)
             findings = ordered(findings + list_recommendations(cluster, diagnosed["next"]))
         findings = config.add_warnings(findings)
@@ -104,9 +100,8 @@ def build_status(
     receives = check_receives(observed)
     diagnosed = put_receives_first(diagnosed, receives)
     findings += receives
-    return (
-        report | {"summary": diagnosed["text"]} | conclude_status(diagnosed, findings, report["state"], skip)
-    )
+    report["summary"] = diagnosed["text"]
+    return report | conclude_status(diagnosed, findings, report["state"], skip)
 
 
 def compare_layouts(
@@ -114,12 +109,9 @@ def compare_layouts(
 ) -> tuple[list[str], list[Finding]]:
     """Return the names of the active layouts, and the findings against the reference layout."""
     position = locate(cluster, Layouts(layouts, wanted))
-    reference = position.layout
-    findings = [*all_rules.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
-    findings += check_services(cluster.toward(reference, skip))
-    findings += check_stalls(cluster.toward(reference, skip))
-    findings += check_forwarding(cluster.toward(reference, skip))
-    findings += check_web_port(cluster.toward(reference, skip))
+    view = cluster.toward(position.layout, skip)
+    findings = [*all_rules.check(view), *check_ha_released(position.layout, cluster)]
+    findings += [*check_services(view), *check_stalls(view), *check_forwarding(view), *check_web_port(view)]
     return position.active, findings + check_open_subnets(cluster, position.layouts, wanted)
 
 
