@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from pve_corosync.cluster.networks.paths import is_unplugged
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis.diagnosis import Command, Diagnosis
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.messages import format_message
 
 
-def advise_new_addresses(diagnosis: Diagnosis) -> tuple[str, Command] | None:
+def advise_new_addresses(diagnosis: Diagnosis) -> str | None:
     """Return the advice for detached nodes that have lost a link address which the pillar still lists.
 
     Return None if there is no such node. ``lost_addresses.py`` adds a note on how to edit the pillar, unless
@@ -22,10 +22,10 @@ def advise_new_addresses(diagnosis: Diagnosis) -> tuple[str, Command] | None:
         in_pillar = {addresses.get(name) for addresses in diagnosis.layout.networks.values()}
         if any(map(node.lacks, in_pillar.intersection(_list_link_addresses(node)))):
             nodes.append(name)
-    return (format_message("detached/address", nodes=nodes), Command()) if nodes else None
+    return format_message("detached/address", nodes=nodes) if nodes else None
 
 
-def advise_cable_check(diagnosis: Diagnosis) -> tuple[str, Command] | None:
+def advise_cable_check(diagnosis: Diagnosis) -> str | None:
     """Return the advice to check the cables of detached nodes that have lost a carrier, or else None."""
     places = {
         format_message("detached/interface", interface=node.own[address][0], node=name)
@@ -33,7 +33,7 @@ def advise_cable_check(diagnosis: Diagnosis) -> tuple[str, Command] | None:
         for address in _list_link_addresses(node)
         if is_unplugged(node, address)
     }
-    return (format_message("detached/carrier", places=sorted(places)), Command()) if places else None
+    return format_message("detached/carrier", places=sorted(places)) if places else None
 
 
 def list_readdressed(diagnosis: Diagnosis) -> list[str]:

@@ -79,14 +79,8 @@ def find_running_layout(diagnosis: Diagnosis) -> Layout | None:
         return diagnosis.layout
     choice = _Choice(diagnosis, diagnosis.failed_networks)
     name = (find_unfinished_run(diagnosis.past_runs, diagnosis.now) or PastRun()).get("layout", "")
-    if name != diagnosis.wanted and diagnosis.layouts.has(name):
-        begun = diagnosis.layouts[name]
-        if (
-            choice.is_sufficient(begun)
-            and choice.has_sound_link(begun)
-            and not choice.has_side_effects(begun)
-        ):
-            return begun
+    if name != diagnosis.wanted and diagnosis.layouts.has(name) and choice.is_safe(diagnosis.layouts[name]):
+        return diagnosis.layouts[name]
     added = {*diagnosis.topology.alive()}.difference(diagnosis.list_networks(diagnosis.wanted))
     derived = [layout for layout in choice.list_derived() if layout.via in added]
     return next((layout for layout in derived if runs_links_of(choice.cluster, layout)), None)
@@ -127,9 +121,7 @@ def ends_outage(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) ->
     failover = try_layout(diagnosis, layout, force)
     if not failover.layout or failover.strategy != "live" or failover.skip_reasons or failover.gaps:
         return False
-    choice = _Choice(diagnosis, diagnosis.failed_networks)
-    target = diagnosis.layouts[layout]
-    return choice.has_sound_link(target) and not choice.has_side_effects(target)
+    return _Choice(diagnosis, diagnosis.failed_networks).is_safe(diagnosis.layouts[layout])
 
 
 def has_traffic_on(diagnosis: Diagnosis, networks: Collection[str]) -> bool:
@@ -144,10 +136,8 @@ def list_candidates(diagnosis: Diagnosis, first: str) -> list[Layout]:
     :param first: The name of the layout that wins a tie.
     """
     defined = dict(sorted(diagnosis.layouts.items(), key=lambda item: item[0] != first))
-    layouts: list[Layout] = []
-    for group in _Choice(diagnosis, diagnosis.failed_networks).list_groups(defined):
-        layouts += group.values()
-    return layouts
+    groups = _Choice(diagnosis, diagnosis.failed_networks).list_groups(defined)
+    return [layout for group in groups for layout in group.values()]
 
 
 class _Choice:
@@ -166,9 +156,7 @@ class _Choice:
         # The layout from which others are derived (``base``) may have a network that the pillar lacks. The
         # diagnosis names such a network by its subnet. If it is down, find its name in ``base`` by address,
         # and mark that name as down too.
-        lost: set[str] = set()
-        for name in self.down & self.usage.keys():
-            lost.update(self.usage[name].addresses.values())
+        lost = {at for name in self.down & self.usage.keys() for at in self.usage[name].addresses.values()}
         unlisted = self.base.networks.keys() - self.usage.keys()
         self.down |= {name for name in unlisted if not lost.isdisjoint(self.base.networks[name].values())}
         self.suspect = self.down | self.networks.unanswered
@@ -260,15 +248,18 @@ class _Choice:
         yield {name: layout for name, layout in defined.items() if name not in fitting}
 
     def is_suitable(self, layout: Layout) -> bool:
-        """Return whether a layout avoids the failed networks, moves nothing else, and has no side effect.
+        """Return whether a layout is safe, and moves nothing that the failure does not affect."""
+        return self.is_safe(layout) and not self._is_excessive(layout)
+
+    def is_safe(self, layout: Layout) -> bool:
+        """Return whether a layout avoids the failed networks, and has no side effect.
 
         A side effect is, for example, applying a pillar edit or returning to a network under maintenance; see
         :meth:`has_side_effects`. The layout must also have a usable link between any two nodes; see
         :meth:`has_sound_link`.
         """
-        if not self.is_sufficient(layout) or not self.has_sound_link(layout):
-            return False
-        return not self._is_excessive(layout) and not self.has_side_effects(layout)
+        ends_fault = self.is_sufficient(layout) and self.has_sound_link(layout)
+        return ends_fault and not self.has_side_effects(layout)
 
     def has_side_effects(self, layout: Layout) -> bool:
         """Return whether a failover to a layout would do more than the failure requires.

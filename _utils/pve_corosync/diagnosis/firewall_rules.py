@@ -82,11 +82,8 @@ def _conclude(diagnosis: Diagnosis, kind: str, key: str, drops: list[Drop]) -> C
     nodes = sorted({drop.node for drop in drops})
     members = sorted({f"{drop.member} ({drop.address})" for drop in drops})
     # Without a master, suggest a function instead of the firewall state, whose files are on the master.
-    if diagnosis.on_node:
-        command = diagnosis.node_command(nodes, "pve_firewall.admit_members")
-    else:
-        command = diagnosis.node_command(nodes, APPLY_RULES)
-    return diagnosis.conclude(kind, key, command, nodes=nodes, members=members)
+    call = "pve_firewall.admit_members" if diagnosis.on_node else APPLY_RULES
+    return diagnosis.conclude(kind, key, diagnosis.node_command(nodes, call), nodes=nodes, members=members)
 
 
 def check_open_ports(cluster: Cluster) -> list[Finding]:

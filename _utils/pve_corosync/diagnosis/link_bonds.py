@@ -19,12 +19,11 @@ BALANCING_MODES = ("balance-rr", "balance-xor", "balance-tlb", "balance-alb")
 KERNEL_LACP = "802.3ad"
 
 
-def check_bonds(cluster: Cluster, only_new: bool = False) -> list[Finding]:
-    """Return a recommendation for each link of the layout that is on a risky bond.
+def check_bonds(cluster: Cluster, only_new: bool = False) -> Iterator[Finding]:
+    """Yield a recommendation for each link of the layout that is on a risky bond.
 
     :param only_new: Whether to ignore the nodes on which Corosync already runs a link on that address.
     """
-    findings = []
     for number, link in sorted(cluster.links.items()):
         affected: dict[tuple[str, str, str], list[str]] = {}
         for name, node in cluster.members.items():
@@ -34,12 +33,9 @@ def check_bonds(cluster: Cluster, only_new: bool = False) -> list[Finding]:
             for risk in _list_risks(node, address):
                 affected.setdefault(risk, []).append(name)
         for (variant, bond, mode), nodes in affected.items():
-            findings.append(
-                found(
-                    "link-bond", variant, link=number, network=link.network, bond=bond, mode=mode, nodes=nodes
-                )
+            yield found(
+                "link-bond", variant, link=number, network=link.network, bond=bond, mode=mode, nodes=nodes
             )
-    return findings
 
 
 def _list_risks(node: Node, address: str) -> Iterator[tuple[str, str, str]]:

@@ -35,11 +35,8 @@ def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
     networks = [*(view.disturbing | stalling)]
     if not networks or (load.is_only_full(view) and not stalling):
         return None
-    others = {
-        name: pairs
-        for name, pairs in (view.disturbing | diagnosis.failed_networks).items()
-        if name not in stalling
-    }
+    faulty = view.disturbing | diagnosis.failed_networks
+    others = {name: pairs for name, pairs in faulty.items() if name not in stalling}
     causes = [describe_instability(view, name, pairs) for name, pairs in stalling.items()]
     cause = "; ".join([*diagnosis.describe_down_networks(others), *causes])
     key = "unstable" if any(node.write_hangs for node in diagnosis.nodes.values()) else "unstable/may-stall"
@@ -53,8 +50,8 @@ def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
         return Conclusion(UNSTABLE, f"{headline} {text}")
     if absent and not (diagnosis.on_node and view.disturbing):
         text, command = outage.advise_consoles(diagnosis, absent)
-        return Conclusion(UNSTABLE, f"{headline} {text}", command)
-    text, command = outage.advise(diagnosis)
+    else:
+        text, command = outage.advise(diagnosis)
     return Conclusion(UNSTABLE, f"{headline} {text}", command)
 
 
@@ -83,23 +80,13 @@ def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
     failover = failover_choice.choose_move(diagnosis.without(silent), avoided, ["skip-no-quorum"])
     if is_stranded and not failover.layout:
         return None
-    skip = [
-        node
-        for node in failover.skip
-        if node in diagnosis.skip or node not in diagnosis.topology.unseen_members
-    ]
-    if failover.layout:
-        function = call("failover", failover.layout, skip)
-        key = "dead-link/console"
-    else:
-        function = "corosync.status"
-        key = "dead-link/ask"
-    fields = _describe_failure(diagnosis, down) | {
-        "users": _list_services(diagnosis, down),
-        "node": silent[0],
-    }
+    taking_part = {*diagnosis.topology.unseen_members} - {*diagnosis.skip}
+    skip = [node for node in failover.skip if node not in taking_part]
+    function = call("failover", failover.layout, skip) if failover.layout else "corosync.status"
+    key = "dead-link/console" if failover.layout else "dead-link/ask"
+    fields = _describe_failure(diagnosis, down) | {"users": _list_services(diagnosis, down)}
     command = Command(Console().command(function), silent[:1])
-    return diagnosis.conclude(KIND, key, command, _describe_unanswered(diagnosis), **fields)
+    return diagnosis.conclude(KIND, key, command, _describe_unanswered(diagnosis), **fields, node=silent[0])
 
 
 def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
@@ -121,9 +108,8 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
         notes.append(format_message("dead-link/repair", networks=fields["networks"], links=links))
         text = diagnosis.format_message("dead-link/move", **fields, users=_list_services(diagnosis, busy))
     else:
-        text = format_message(
-            "dead-link/until-then", sentence=_describe_repair(diagnosis, diagnosis.failed_networks)
-        )
+        sentence = _describe_repair(diagnosis, diagnosis.failed_networks)
+        text = format_message("dead-link/until-then", sentence=sentence)
     if failover.layout in diagnosis.active_layouts:
         # The links are on the failover's layout already, but names, migration or replication are not. Note
         # that these need SSH: a firewall that passes the links may drop SSH, which status does not test.

@@ -109,12 +109,6 @@ def list_failovers(diagnosis: Diagnosis) -> list[str]:
 
 
 def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextOutage:
-    options: dict[str, Any] = {
-        "skip": diagnosis.skip,
-        "fast": diagnosis.fast_ping,
-        "now": diagnosis.now,
-        "on_node": diagnosis.on_node,
-    }
     cluster = diagnosis.topology.cluster
     dependent = [name for name in diagnosis.layout.networks if substitutes.fails_with(cluster, name, network)]
     failed = sorted({network, *others, *dependent})
@@ -123,8 +117,11 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
         _forget_answers(_fail_networks(failed, diagnosis.topology), failed),
         layouts,
         diagnosis.wanted,
+        skip=diagnosis.skip,
+        fast=diagnosis.fast_ping,
+        now=diagnosis.now,
+        on_node=diagnosis.on_node,
         may_derive=diagnosis.may_derive,
-        **options,
     )
     lost = [name for name in after_failure.list_inquorate() if diagnosis.nodes[name].quorate]
     if lost or len(after_failure.topology.partitions) > 1:
@@ -160,12 +157,9 @@ def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:
     A network is no replacement if, for example, it is on a bridge without a port, or on the failed interface.
     The layout for normal operation is always kept, and so is every layout that matches the running links.
     """
+    cluster = diagnosis.topology.cluster
     others = diagnosis.layout.networks.keys() - {failed}
-    useless = {
-        network
-        for network in others
-        if not substitutes.can_replace(diagnosis.topology.cluster, network, failed)
-    }
+    useless = {network for network in others if not substitutes.can_replace(cluster, network, failed)}
     selected = {}
     for name, layout in diagnosis.layouts.items():
         spares = {link.network for link in layout.links.values()} - {failed}
@@ -224,18 +218,14 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
     failover = outage.failover or Failover()
     test = outage.test
     if outage.obstacles:
+        key = "network-fails/without" if failover.skip_reasons else "network-fails/refused"
         cause = summarize_findings([*outage.obstacles])
-        if failover.skip_reasons:
-            return format_message(
-                "network-fails/without", network=network, nodes=list(failover.skip_reasons), why=cause
-            )
-        return format_message("network-fails/refused", network=network, why=cause)
+        return format_message(key, network=network, nodes=list(failover.skip_reasons), why=cause)
     if outage.ok is None and (down := sorted(diagnosis.networks.down.keys() - {network})):
         return format_message("network-fails/no-spare", network=network, down=down)
     if not failover.layout:
-        return format_message(
-            "network-fails/none" if outage.failover else "network-fails/kept", network=network
-        )
+        key = "network-fails/none" if outage.failover else "network-fails/kept"
+        return format_message(key, network=network)
     avoided = {network, *diagnosis.layouts[failover.layout].avoids}
     networks = [name for name in diagnosis.list_networks(failover.layout) if name not in avoided]
     shared = [substitutes.find_shared_cards(diagnosis.topology.cluster, name, network) for name in networks]
@@ -251,10 +241,9 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
         return format_message(key, network=network, networks=networks)
     if test["ok"] and not test["is_complete"]:
         return format_message("network-fails", network=network, networks=networks)
-    fields = {"networks": networks, "ago": lasting(diagnosis.now - test["at"]), "why": test["summary"]}
-    return format_message(
-        "network-fails/tested" if test["ok"] else "network-fails/failed", network=network, **fields
-    )
+    key = "network-fails/tested" if test["ok"] else "network-fails/failed"
+    ago = lasting(diagnosis.now - test["at"])
+    return format_message(key, network=network, networks=networks, ago=ago, why=test["summary"])
 
 
 def build_report(diagnosis: Diagnosis) -> dict[str, Any]:
@@ -303,9 +292,8 @@ def diagnose_blocked_failover(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     fields = {"place": diagnosis.describe_active_layout(), "why": describe_outage(diagnosis, outage)}
     if outage.obstacles or not outage.failover:
-        blocked = diagnosis.conclude(
-            "no-failover", "no-failover", pick_command([*outage.obstacles]), **fields
-        )
+        command = pick_command([*outage.obstacles])
+        blocked = diagnosis.conclude("no-failover", "no-failover", command, **fields)
         # Missing encryption fails status: the refusal costs quorum on purpose, so nobody may miss it.
         return replace(blocked, has_fault=any(item["code"] == CRYPTO_OFF for item in outage.obstacles))
     command = Command(commands.command("probe", outage.failover.layout))

@@ -30,12 +30,7 @@ class NodeFault:
     nodes: list[str]
     text: str  #: the description of the fault, as part of a sentence
     call: str  #: the Salt function, with arguments, that shows or removes the cause on these nodes
-    minions: list[str]
-
-    @property
-    def command(self) -> str:
-        """The ``salt`` command line that runs :attr:`call` on the affected nodes."""
-        return commands.salt(self.minions, self.call)
+    command: str  #: the ``salt`` command line that runs :attr:`call` on the affected nodes
 
 
 def find_pauses(cluster: Cluster) -> NodeFault | None:
@@ -84,7 +79,8 @@ def find_refused_writes(cluster: Cluster) -> NodeFault | None:
 
 def _build_fault(cluster: Cluster, nodes: list[Node], text: str, call: str) -> NodeFault | None:
     names = [node.name for node in nodes]
-    return NodeFault(names, text, call, [*map(cluster.get_minion, names)]) if names else None
+    command = commands.salt(map(cluster.get_minion, names), call)
+    return NodeFault(names, text, call, command) if names else None
 
 
 def diagnose_pauses(diagnosis: Diagnosis) -> Conclusion | None:

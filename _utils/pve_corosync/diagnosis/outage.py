@@ -199,9 +199,8 @@ def advise_consoles(diagnosis: Diagnosis, silent: list[str]) -> tuple[str, Comma
     :param silent: These members.
     """
     line = commands.Console().command("corosync.failover")
-    return format_message("unstable/consoles", nodes=silent), Command(
-        line, diagnosis.members, notes=offer_stop(diagnosis, silent)
-    )
+    command = Command(line, diagnosis.members, notes=offer_stop(diagnosis, silent))
+    return format_message("unstable/consoles", nodes=silent), command
 
 
 def advise_restart(diagnosis: Diagnosis) -> tuple[str, Command]:
@@ -234,13 +233,10 @@ def _can_start_stopped(diagnosis: Diagnosis) -> bool:
     # all quorate nodes would displace one of them.
     if diagnosis.quorate:
         return bool(diagnosis.stopped_on) and {*diagnosis.stopped_on} <= {*diagnosis.rejoining}
-    if _is_stopped_node_apart(diagnosis):
+    if not diagnosis.stopped_on or _is_stopped_node_apart(diagnosis):
         return False
-    cluster = diagnosis.topology.cluster
-    for node in diagnosis.stopped_on:
-        if not rejoin.choose_start_file(cluster, node, diagnosis.layout, diagnosis.members)[0]:
-            return False
-    return bool(diagnosis.stopped_on)
+    cluster, layout, members = diagnosis.topology.cluster, diagnosis.layout, diagnosis.members
+    return all(rejoin.choose_start_file(cluster, node, layout, members)[0] for node in diagnosis.stopped_on)
 
 
 def _is_stopped_node_apart(diagnosis: Diagnosis) -> bool:
@@ -266,9 +262,8 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
         return lift
     blocking = group_obstacles(diagnosis, failover)
     if readdressing := detached_nodes.advise_new_addresses(diagnosis):
-        text, command = readdressing
         rest = {name: items for name, items in blocking.items() if items[0]["code"] != "no-network-alive"}
-        return text, replace(command, notes=[*command.notes, *describe_other_repairs(rest)])
+        return readdressing, Command(notes=describe_other_repairs(rest))
     if not diagnosis.quorate and _can_start_stopped(diagnosis):
         return _advise_start(diagnosis)
     if blocking:
@@ -340,7 +335,7 @@ def _list_vote_sources(diagnosis: Diagnosis) -> Iterator[tuple[str, Command]]:
         start = diagnosis.node_command(idle, "service.start corosync-qdevice")
         yield format_message("blocked/qdevice", nodes=idle), start
     if cables := detached_nodes.advise_cable_check(diagnosis):
-        yield cables
+        yield cables, Command()
     if diagnosis.unreachable:
         yield _advise_on_unreachable(diagnosis)
     if diagnosis.networks.failed:
@@ -360,11 +355,8 @@ def _advise_on_unreachable(diagnosis: Diagnosis) -> tuple[str, Command]:
     """
     cluster = diagnosis.topology.cluster
     ids = set[int]().union(*(node.members for node in diagnosis.nodes.values()))
-    running = [
-        name
-        for name in diagnosis.unreachable
-        if diagnosis.layout.nodes[name].nodeid in ids and cluster.may_run(name)
-    ]
+    members = [name for name in diagnosis.unreachable if diagnosis.layout.nodes[name].nodeid in ids]
+    running = [name for name in members if cluster.may_run(name)]
     if unknown := [name for name in diagnosis.unreachable if name not in running]:
         key = "blocked/runs-all" if diagnosis.on_node else "blocked/runs"
         notes = [format_message(key, nodes=diagnosis.unreachable)]
@@ -445,10 +437,8 @@ def group_obstacles(diagnosis: Diagnosis, failover: Failover) -> dict[str, list[
     """
     blocking: dict[str, list[Finding]] = {}
     for name in sorted(failover.reasons, key=lambda name: name != commands.FAILOVER):
-        reasons = failover.reasons[name]
-        items = [
-            reason.finding for reason in reasons if reason.finding and reason.code not in CONNECTIVITY_REASONS
-        ]
+        reasons = [reason for reason in failover.reasons[name] if reason.code not in CONNECTIVITY_REASONS]
+        items = [reason.finding for reason in reasons if reason.finding]
         # A node that must join the cluster comes last, because a join needs the members repaired first.
         items.sort(key=lambda item: item["code"] == "alone-not-member")
         if items and items not in blocking.values():

@@ -18,18 +18,17 @@ def diagnose_missing_vote(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     idle = [name for name in poor if diagnosis.nodes[name].quorum.get("qdevice_votes", 0) is None]
     unset = [name for name in idle if diagnosis.nodes[name].lacks_qdevice]
+    votes = diagnosis.describe_votes()
     if unset and (mute := diagnosis.get_finding("qdevice-mute")):
-        text = diagnosis.format_message("arbiter/unset", votes=diagnosis.describe_votes(), nodes=unset)
-        return Conclusion("qdevice", text, pick_command([mute]))
+        return diagnosis.conclude("qdevice", "arbiter/unset", pick_command([mute]), votes=votes, nodes=unset)
     if idle:
-        text = diagnosis.format_message("arbiter/idle", votes=diagnosis.describe_votes(), nodes=idle)
-        return Conclusion("qdevice", text, diagnosis.node_command(idle, "service.start corosync-qdevice"))
+        start = diagnosis.node_command(idle, "service.start corosync-qdevice")
+        return diagnosis.conclude("qdevice", "arbiter/idle", start, votes=votes, nodes=idle)
     host = diagnosis.topology.cluster.view.device.get("net.host")
     host_text = f" {host}" if host else ""
-    text = diagnosis.format_message("arbiter", votes=diagnosis.describe_votes(), host=host_text)
     minion = diagnosis.layout.device.minion if diagnosis.layout.device else None
     check = diagnosis.node_command(poor[:1], "cmd.run 'corosync-qdevice-tool -s'")
     if minion and not diagnosis.on_node:
         check = Command(commands.salt([minion], "service.status corosync-qnetd"))
     repair = Command(commands.command("device")).format_note("arbiter/repair")
-    return Conclusion("qdevice", text, check, repair)
+    return diagnosis.conclude("qdevice", "arbiter", check, repair, votes=votes, host=host_text)

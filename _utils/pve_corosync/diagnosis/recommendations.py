@@ -42,17 +42,16 @@ def list_recommendations(cluster: Cluster, coming: dict[str, Any]) -> list[Findi
 
     :param coming: The prediction of the next outage, from ``next_outage.build_report``.
     """
-    findings = [
+    return [
         *_check_packages(cluster),
         *_check_arbiter(cluster),
         *_check_replicas(cluster),
         *_check_second_link(cluster),
         *check_bonds(cluster),
         *_check_link_quality(cluster),
+        *_check_rehearsal(coming),
+        *_check_latency_precision(cluster),
     ]
-    findings += _check_rehearsal(coming)
-    findings += _check_latency_precision(cluster)
-    return findings
 
 
 def _check_packages(cluster: Cluster) -> Iterator[Finding]:

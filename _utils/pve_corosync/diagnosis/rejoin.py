@@ -161,9 +161,8 @@ def _would_stall(cluster: Cluster, name: str, peer: Node, without: Collection[in
     """
     if not quality.has_losses(cluster) or quality.is_quorum_disturbed(cluster):
         return False
-    return any(
-        _is_proven_unstable(cluster, peer, ends) for ends in _predict_paths(cluster, name, peer, without)
-    )
+    predicted = _predict_paths(cluster, name, peer, without)
+    return any(_is_proven_unstable(cluster, peer, ends) for ends in predicted)
 
 
 def _may_stall_again(cluster: Cluster, name: str, peer: Node) -> bool:
@@ -306,7 +305,4 @@ def _has_other_encryption(node: Node, file: Text) -> bool:
 
 def _can_reach(view: Topology, name: str, peers: list[str]) -> bool:
     """Return whether a node could reach each peer over a link that the peer runs."""
-    for peer in peers:
-        if not address_sets(view.current[peer]) & view.carries[in_order(name, peer)]:
-            return False
-    return True
+    return all(address_sets(view.current[peer]) & view.carries[in_order(name, peer)] for peer in peers)

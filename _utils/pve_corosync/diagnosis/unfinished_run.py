@@ -95,13 +95,9 @@ def diagnose_rollback(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     for node in nodes.values():
         if seconds := count_down_to_rollback(node.guard, node.time or diagnosis.now):
-            guard = node.guard
-            about = {
-                "network": guard["network"],
-                "layout": guard["layout"],
-                "target": guard["back"]["layout"],
-            }
-            return diagnosis.conclude("busy", "rollback/due", Command(status), seconds=seconds, **about)
+            about = {key: node.guard[key] for key in ("network", "layout")}
+            about |= {"target": node.guard["back"]["layout"], "seconds": seconds}
+            return diagnosis.conclude("busy", "rollback/due", Command(status), **about)
     return None
 
 

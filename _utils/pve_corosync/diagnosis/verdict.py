@@ -79,12 +79,7 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
     """Return what is true of the cluster, and the command that helps.
 
     :param layouts: ``{name: layout}``, all of the pillar, resolved. :param wanted: the pillar's choice.
-    :param more: ``skip``, ``findings`` (of the status), ``past`` (runs, newest first, as
-    ``journal.summarize_run``
-        returns them), ``fast`` (as in ``plan.planner.plan``), ``now`` (seconds since the epoch), ``planned``
-        (of ``pinned_layout.get_planned_failover``), ``away`` (nodes that have not joined yet), ``edit`` (of
-        ``find_pillar_edit``), ``on_node`` (the ``Console``, if a node without a master says it, so that a
-        command must work there).
+    :param more: further parameters of :class:`Diagnosis`.
     """
     return judge(Diagnosis(observed, layouts, wanted, **more))
 
@@ -140,9 +135,8 @@ def _list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
         notes += unfinished_run.describe_unfinished_run(case)
     if case.without_code and not _is_sync(case, conclusion.command):
         install = f" {format_message('code/installed')}" if commands.IS_PACKAGE else ""
-        notes += case.sync_command().format_note(
-            "unheard/code-note", nodes=case.without_code, install=install
-        )
+        sync = case.sync_command()
+        notes += sync.format_note("unheard/code-note", nodes=case.without_code, install=install)
     if case.planned_text and kind != "away":
         notes.append(format_message("on-purpose/besides", planned=case.planned_text))
     return notes
@@ -265,9 +259,8 @@ def silence(case: Diagnosis) -> Conclusion | None:
         return Conclusion("silent", text, case.ping_command(case.unanswered), notes)
     if case.without_code:
         return Conclusion("lacks-code", text, case.sync_command(), notes)
-    return Conclusion(
-        "silent", text, case.node_command(case.list_nodes(Presence.REFUSES), "corosync.facts"), notes
-    )
+    refusing = case.list_nodes(Presence.REFUSES)
+    return Conclusion("silent", text, case.node_command(refusing, "corosync.facts"), notes)
 
 
 def diagnose_forced_quorum(case: Diagnosis) -> Conclusion | None:
@@ -288,14 +281,13 @@ def busy(case: Diagnosis) -> Conclusion | None:
     here = any(row["jid"] == run["txn"] for row in case.past_runs)
     follow = f"salt-run corosync.journal {run['txn']}" if here else "salt-run corosync.journal"
     since = case.format_since(run.get("since") or run.get("begun_at"))
-    by_watch = any(row["by"] == WATCH for row in case.past_runs if row["result"] == UNDER_WAY)
-    key = "watch/running" if by_watch else "busy"
+    starters = [row["by"] for row in case.past_runs if row["result"] == UNDER_WAY]
+    key = "watch/running" if WATCH in starters else "busy"
     notes = []
     held = [name for name, node in case.nodes.items() if node.busy.get("txn") == run["txn"]]
-    if held and not any(row["result"] == UNDER_WAY for row in case.past_runs):
-        notes = case.node_command(held, f"corosync.finish {shlex.quote(run['txn'])}").format_note(
-            "busy/killed"
-        )
+    if held and not starters:
+        finish = case.node_command(held, f"corosync.finish {shlex.quote(run['txn'])}")
+        notes = finish.format_note("busy/killed")
     return case.conclude("busy", key, Command(follow), notes, run=run["txn"], since=since)
 
 
@@ -453,15 +445,15 @@ def next_start(case: Diagnosis) -> Conclusion | None:
 
 def wrong(case: Diagnosis) -> Conclusion | None:
     """Anything else that refuses work, or must not stay like that."""
-    if bad := alarms(case.findings):
-        bad = case.expand_parse_errors(bad)
-        command = pick_command(bad)
-        if command.line == commands.command("status") and case.layout.primary in case.networks.down:
-            return _advise_primary_repair(case, summarize_findings(bad))
-        if command.line == commands.command("move_primary", case.layout.name) and not _can_move_names(case):
-            command = case.layout_command(case.layout.name)
-        return case.conclude("wrong", "wrong", command, why=summarize_findings(bad))
-    return None
+    if not (bad := alarms(case.findings)):
+        return None
+    bad = case.expand_parse_errors(bad)
+    command = pick_command(bad)
+    if command.line == commands.command("status") and case.layout.primary in case.networks.down:
+        return _advise_primary_repair(case, summarize_findings(bad))
+    if command.line == commands.command("move_primary", case.layout.name) and not _can_move_names(case):
+        command = case.layout_command(case.layout.name)
+    return case.conclude("wrong", "wrong", command, why=summarize_findings(bad))
 
 
 def _advise_primary_repair(case: Diagnosis, why: str) -> Conclusion:
@@ -522,30 +514,18 @@ def away(case: Diagnosis) -> Conclusion | None:
         return case.conclude(
             "away", key, layout=case.active_layout, planned=case.planned_text, networks=networks
         )
-    place = case.describe_active_layout() or format_message("place/none")
+    words = {"place": case.describe_active_layout() or format_message("place/none"), "layout": case.wanted}
     if refusing := outage.list_obstacles(case, case.search_to(case.wanted)):
-        return case.conclude(
-            "away",
-            "away/refused",
-            pick_command(refusing),
-            place=place,
-            layout=case.wanted,
-            why=summarize_findings(refusing),
-        )
+        why = summarize_findings(refusing)
+        return case.conclude("away", "away/refused", pick_command(refusing), **words, why=why)
+    failback = case.layout_command(case.wanted)
     if (wait := failover_notes.find_failback_wait(case)) and wait.reason == wait.rule and not unseen:
-        words = {"place": place, "layout": case.wanted, "networks": wait.networks, **wait.describe_time()}
         key = "away/uncounted" if wait.awaits_highstate else "away/unproven"
-        return case.conclude("away", key, case.layout_command(case.wanted), **words)
-    text = case.format_message(
-        "away/unseen" if unseen else "away/some" if case.topology.absent else "away",
-        between=[*case.topology.members],
-        place=place,
-        layout=case.wanted,
-        networks=unseen or networks,
-        time=case.describe_uptime(networks),
-        probe=commands.command("probe", case.wanted),
-    )
-    return Conclusion("away", text, case.layout_command(case.wanted), after_repair=unseen)
+        return case.conclude("away", key, failback, **words, networks=wait.networks, **wait.describe_time())
+    key = "away/unseen" if unseen else "away/some" if case.topology.absent else "away"
+    words |= {"time": case.describe_uptime(networks), "probe": commands.command("probe", case.wanted)}
+    text = case.format_message(key, **words, between=[*case.topology.members], networks=unseen or networks)
+    return Conclusion("away", text, failback, after_repair=unseen)
 
 
 def diagnose_load(case: Diagnosis) -> Conclusion | None:
