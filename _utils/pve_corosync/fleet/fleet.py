@@ -89,9 +89,8 @@ def judge(
         pillar = parse_pillar(last_good.build_stand_in(group.get("invalid"), group["pillar"]))
         is_cut_short = False
         if measure and pillar.config:
-            cluster, is_cut_short = measure(
-                pillar.config, cluster, bool(find_unfinished_run(past, time.time()))
-            )
+            is_unfinished = bool(find_unfinished_run(past, time.time()))
+            cluster, is_cut_short = measure(pillar.config, cluster, is_unfinished)
         since = kept["state"].find_stable_since() if kept else None
         report = status.build_status(name, pillar, cluster, findings, past=past, watched_since=since)
         if is_cut_short:

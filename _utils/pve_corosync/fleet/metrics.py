@@ -7,6 +7,7 @@ prometheus-node-exporter reads the same text.
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterator
 from typing import Any
 
@@ -96,15 +97,13 @@ def text(
             samples.append(("network_up", {"network": network, "peer": peer}, is_up))
     note = node.reached
     if note and note.is_planned(now) and note.layout != wanted and note.layout in in_force:
-        samples.append(
-            ("planned_until_time_seconds", {"layout": note.layout, "why": note.why or ""}, note.until)
-        )
+        labels = {"layout": note.layout, "why": note.why or ""}
+        samples.append(("planned_until_time_seconds", labels, note.until))
     # on that layout, or without it, the rehearsal is over
     if rehearsed and _is_layout(rehearsed["layout"], layouts, wanted) and rehearsed["layout"] not in in_force:
-        samples.append(("failover_works", {"layout": rehearsed["layout"]}, rehearsed["ok"]))
-        samples.append(
-            ("failover_rehearsed_time_seconds", {"layout": rehearsed["layout"]}, rehearsed["time"])
-        )
+        labels = {"layout": rehearsed["layout"]}
+        samples.append(("failover_works", labels, rehearsed["ok"]))
+        samples.append(("failover_rehearsed_time_seconds", labels, rehearsed["time"]))
     if last:
         samples += [("last_run_time_seconds", {}, last.get("time")), ("last_run_ok", {}, last.get("ok"))]
     if watch:
@@ -183,17 +182,10 @@ def spare_nodes(node: Node) -> int:
     """
     if not node.quorate:
         return 0
-    own = node.nodeid
     quorum = node.quorum
     votes = quorum.get("votes") or dict.fromkeys(node.members, 1)
-    left = quorum["total"]
-    count = 0
-    for weight in sorted((weight for nodeid, weight in votes.items() if nodeid != own), reverse=True):
-        left -= weight
-        if left < quorum["quorum"]:
-            break
-        count += 1
-    return count
+    weights = sorted((weight for nodeid, weight in votes.items() if nodeid != node.nodeid), reverse=True)
+    return sum(quorum["total"] - lost >= quorum["quorum"] for lost in itertools.accumulate(weights))
 
 
 def _escaped(value: str) -> str:

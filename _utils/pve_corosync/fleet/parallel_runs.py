@@ -204,9 +204,7 @@ def report(
         now = after.get(name) or {}
         ok = not row["retcode"]
         shown = {"cluster": name, "ok": ok, "kind": now.get("kind"), "text": now.get("text")} | row
-        shown["said"] = []
-        if not ok or (test and row["changed"]):
-            shown["said"] = _cut(row["said"], ok)
+        shown["said"] = _cut(row["said"], ok) if not ok or (test and row["changed"]) else []
         rows.append(shown)
     bad = [row for row in rows if not row["ok"]]
     done = [row["cluster"] for row in rows if row["ok"] and row["changed"]]
@@ -221,17 +219,13 @@ def report(
     if well:
         summary += f"; left alone: {', '.join(well)}"
     if ill:
-        summary += (
-            f"; {join_names(ill)} {pluralize(ill, 'needs', 'need')} something else: salt-run corosync.fleet"
-        )
+        needs = pluralize(ill, "needs", "need")
+        summary += f"; {join_names(ill)} {needs} something else: salt-run corosync.fleet"
     clusters = pluralize(len(rows), "cluster", "clusters")
     result: Result = "test" if test and done else "done"
     report: Report = {"orchestration": orchestration, "clusters": rows, "findings": []}
     texts = [f"orch.{orchestration} of {name}" for name in done]
-    if test:
-        report["steps"] = [{"text": text, "ok": True} for text in texts]
-    else:
-        report["done"] = [{"text": text, "ok": True} for text in texts]
+    report["steps" if test else "done"] = [{"text": text, "ok": True} for text in texts]
     return report | {
         "summary": f"orch.{orchestration} for {len(rows)} {clusters}: {summary}",
         "result": "failed" if bad or ill else result,

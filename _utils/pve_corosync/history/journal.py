@@ -82,9 +82,6 @@ def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
     if not has_ended and not (rows[-1]["result"] and rows[-1]["phase"] == LAST_PHASE):
         result = UNDER_WAY
     operation, node = _find_operation(first)
-    codes = []
-    for row in rows:
-        codes += row["codes"]
     return {
         "does": operation,
         "node": node,
@@ -99,7 +96,7 @@ def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
         "begun": time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(first["time"])),
         "begun_at": first["time"],
         "ended_at": rows[-1]["ended_at"],
-        "codes": list(dict.fromkeys(codes)),
+        "codes": list(dict.fromkeys(code for row in rows for code in row["codes"])),
         "summary": last["summary"],
         "error": next((row["error"] for row in failures), ""),
         "phases": rows,
@@ -175,9 +172,8 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
     for run in past:
         for phase in reversed(run.get("phases") or ()):
             ok = LINK_TESTS.get((phase["phase"], phase.get("result", "")))
-            if (phase.get("layout") or run["layout"]) != layout.name or ok is None or phase.get("active"):
-                continue
-            if phase.get("inconclusive"):
+            is_of_layout = (phase.get("layout") or run["layout"]) == layout.name
+            if not is_of_layout or ok is None or phase.get("active") or phase.get("inconclusive"):
                 continue
             if not ok and _lacked_only_an_address(phase):
                 return None

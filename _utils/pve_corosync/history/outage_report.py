@@ -230,10 +230,7 @@ def _mapping(value: Any) -> dict[Any, Any]:
 def _samples(notes: list[Line]) -> dict[str, dict[str, list[tuple[float, bool | None]]]]:
     """``{node: {lane: [(at, state)]}}``: the state before, what was seen in each step, the state after."""
     samples: dict[str, dict[str, list[tuple[float, bool | None]]]] = {}
-    measured: set[str] = set()
-    for note in notes:
-        for _node, outcome in _outcomes(note):
-            measured.update(outcome["seconds"])
+    measured = {key for note in notes for _node, outcome in _outcomes(note) for key in outcome["seconds"]}
 
     def add(node: str, key: LaneKey, at: float, state: bool | None) -> None:
         lane = samples.setdefault(node, {name: [] for name in LANES.values()})[LANES[key]]
@@ -273,9 +270,8 @@ def _merge_checklists(notes: list[Line]) -> list[ChecklistItem]:
     for note in notes:
         if note["event"] == "verified":
             latest = {item["item"]: item for item in note.get("items") or ()}
-            items = latest | {
-                name: row for name, row in items.items() if not row["ok"] and name not in latest
-            }
+            still_open = {name: row for name, row in items.items() if not row["ok"] and name not in latest}
+            items = latest | still_open
     return list(items.values())
 
 
