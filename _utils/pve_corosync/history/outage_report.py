@@ -454,7 +454,8 @@ def _without(account: Account, node: str, lane: str) -> str:
 
 
 def _took(seconds: float) -> str:
-    return f"{seconds:.1f} s" if seconds < 99.95 else f"{seconds // 60:.0f} min {seconds % 60:.0f} s"
+    minutes, rest = divmod(round(seconds), 60)
+    return f"{seconds:.1f} s" if seconds < 99.95 else f"{minutes} min {rest} s"
 
 
 def _lasted(row: Deed | PhaseReport) -> str:

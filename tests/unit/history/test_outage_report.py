@@ -345,3 +345,9 @@ def test_a_failure_is_closed_by_the_run_that_does_that_phase_and_check_well():
     repaired = [*lines[:-1], lines[-1] | {"event": "verified", "items": [item]}, lines[-1]]
     report = account_of(failed_failover(), later(1, notes()), later(2, repaired))
     assert report.ok and not any("certificate" in text for text in report.open)
+
+
+def test_seconds_that_round_up_to_a_minute_are_carried_over():
+    report = outage_report.Account(notes())
+    report.length = 119.7
+    assert "took 2 min 0 s" in outage_report.markdown(report)
