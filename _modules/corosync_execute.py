@@ -14,7 +14,6 @@ the outcome again.
 .. versionadded:: 0.1.0
 """
 
-import json
 import logging
 import time
 from typing import TYPE_CHECKING
@@ -34,7 +33,7 @@ from pve_corosync.node import stage as staging
 from pve_corosync.node import step as step_executor
 from pve_corosync.node import step_back as stepping_back
 from pve_corosync.node.runs import Phase, Txn, Txns
-from salt.exceptions import CommandExecutionError, SaltInvocationError
+from salt.exceptions import CommandExecutionError
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __salt__
@@ -334,12 +333,10 @@ def guard_writes(request: Text) -> dict:
 
     Returns ``{"armed": bool}``. Raises CommandExecutionError if the guard could not be started.
     """
-    try:
-        if guard := json.loads(bytes.fromhex(request))["guard"]:
+    with shell.open_request(request, "guard with sockets for this node") as given:
+        if guard := given["guard"]:
             name = daemon.find_own_name(files.read_text(files.path(files.LOCAL_CONF)))
             guard |= {"sockets": guard["sockets"][name], "command": _build_rollback_command()}
-    except (ValueError, KeyError, TypeError) as exc:
-        raise SaltInvocationError(f"request: no guard with sockets for this node: {exc!r}") from None
     if guard:
         write_guard.arm(guard)
     return {"armed": bool(guard) or write_guard.release_unless_fired()}
@@ -400,12 +397,9 @@ def abandon_links(request: Text) -> dict:
 
     Returns ``{"blocked": bool}``. Nothing is blocked unless other links connect this node with every peer.
     """
-    try:
-        ends = json.loads(bytes.fromhex(request))["ends"]
+    with shell.open_request(request, "links and sockets") as given:
         name = daemon.find_own_name(files.read_text(files.path(files.LOCAL_CONF)))
-        return {"blocked": link_block.abandon(ends, name)}
-    except (ValueError, KeyError, TypeError, AttributeError) as exc:
-        raise SaltInvocationError(f"request: no links and sockets: {exc!r}") from None
+        return {"blocked": link_block.abandon(given["ends"], name)}
 
 
 # ---- a node that stalls the majority ----
@@ -419,12 +413,9 @@ def try_write(request: Text) -> WriteTest:
     :param request: The JSON object ``{"seconds", "stops"}``, encoded as for ``abandon_links``. It has the
         longest wait, and any nodes that the watch will stop if no write passes.
     """
-    try:
-        test = json.loads(bytes.fromhex(request))
+    with shell.open_request(request, "seconds") as test:
         seconds = float(test["seconds"])
         stops = test.get("stops")
-    except (ValueError, KeyError, TypeError) as exc:
-        raise SaltInvocationError(f"request: no seconds: {exc!r}") from None
     return (stepping_back.claim_stop(stops, seconds) if stops else {}) | stepping_back.try_write(seconds)
 
 
@@ -439,11 +430,8 @@ def step_back(request: Text) -> dict:
     """
     actions = {"stop": stepping_back.stop_corosync, "start": stepping_back.start_corosync}
     actions["restore"] = lambda: stepping_back.restore_file(order.get("digest"))
-    try:
-        order = json.loads(bytes.fromhex(request))
+    with shell.open_request(request, "action") as order:
         act = actions[order["action"]]
-    except (ValueError, KeyError, TypeError) as exc:
-        raise SaltInvocationError(f"request: no action: {exc!r}") from None
     act()
     if order.get("txn"):
         finish(order["txn"])

@@ -20,7 +20,6 @@ The layout comes from the pillar key ``corosync``. Without a master, that is rea
 .. versionadded:: 0.1.0
 """
 
-import json
 import time
 from collections.abc import Callable
 from dataclasses import replace
@@ -346,13 +345,10 @@ def follow_phase(request: Text) -> Report:
 
     Returns the report of ``corosync.apply``.
     """
-    try:
-        given = json.loads(bytes.fromhex(request))
+    with shell.open_request(request, "arguments of corosync.apply") as given:
         call = {key: given[key] for key in ("layout", "skip", "force")}
         pillar = given["pillar"]
         phase = given["phase"]
-    except (ValueError, KeyError, TypeError) as exc:
-        raise SaltInvocationError(f"request: no arguments of corosync.apply: {exc!r}") from None
     build_run = partial(NodeRun, names=NameScope.OWN, follows_peer=True, only_phase=phase)
     return _run(build_run, call, pillar, wait=LOCK_WAIT)
 

@@ -6,6 +6,7 @@ Every job of a node loads this file: what only a few of them need is imported wh
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import json
 import logging
@@ -13,7 +14,7 @@ import math
 import os
 import re
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from pve_corosync.api.errors import RunError
@@ -84,6 +85,19 @@ def pillar(own: dict, given: Any = None) -> Any:
                 f"({exc}); nothing was done"
             ) from None
     return reader.plain(own.get("corosync") if given is None else given)
+
+
+@contextlib.contextmanager
+def open_request(request: str, expected: str) -> Iterator[Any]:
+    """Yield the data of a request that came as JSON in hexadecimal digits, which no shell interprets.
+
+    :param expected: What the request must have, for the error.
+    :raises SaltInvocationError: It cannot be decoded, or lacks what the block reads from it.
+    """
+    try:
+        yield json.loads(bytes.fromhex(request))
+    except (ValueError, KeyError, TypeError, AttributeError) as exc:
+        raise SaltInvocationError(f"request: no {expected}: {exc!r}") from None
 
 
 def public(work: Callable) -> Callable:
