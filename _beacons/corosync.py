@@ -32,7 +32,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-__virtualname__ = "corosync"
 
 LOOK = "corosync_look.look"
 HISTORY = "corosync.link_history"
@@ -58,10 +57,6 @@ SLOW_TOKEN_MS = 1000
 COUNTS = ("downs", "pings", "pongs", "retransmits", "dead_for", "disturbed_for", "flapping")
 
 _SEEN: dict[str, Any] = {}
-
-
-def __virtual__() -> str:
-    return __virtualname__
 
 
 def validate(config: Any) -> tuple[bool, str]:

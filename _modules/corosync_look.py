@@ -2,7 +2,7 @@
 One cheap look at the corosync daemon of this node, for the beacon ``corosync`` and for the watch.
 
 It asks the daemon over its own libraries (libcmap and libquorum by ctypes) and keeps the handles, so that a
-look each second is cheap. It has a virtual name of its own and imports nothing of ``pve_corosync`` on
+look each second is cheap. It has a name of its own and imports nothing of ``pve_corosync`` on
 purpose: while that package is being synced, only the keys from the beacon's note may be empty.
 
 :depends: libcmap.so.4, libquorum.so.5 (package corosync)
@@ -25,7 +25,6 @@ from salt.exceptions import SaltInvocationError
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__, __salt__
 
-__virtualname__ = "corosync_look"
 
 # corosync/corotypes.h
 CS_OK = 1
@@ -49,10 +48,6 @@ HISTORY = "corosync.link_history"
 VERSION = re.compile(rb"^[ \t]*config_version\s*:\s*(\d+)\s*$", re.MULTILINE)
 
 _STATE: dict[str, Any] = {"holder": None, "last": None}
-
-
-def __virtual__() -> str:
-    return __virtualname__
 
 
 def look(patience: Any = PATIENCE_S, counts: Any = False) -> dict[str, Any]:

@@ -19,12 +19,6 @@ except ImportError:  # Salt's loader of outputters does not have the folder of s
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__
 
-__virtualname__ = "corosync_table"
-
-
-def __virtual__() -> str:
-    return __virtualname__
-
 
 def output(data: Any, **kwargs: Any) -> str:
     """

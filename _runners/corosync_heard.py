@@ -31,7 +31,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-__virtualname__ = "corosync_heard"
 
 #: two starts for one cluster are at least so far apart, in seconds.
 PAUSE_S = 2.0
@@ -72,10 +71,6 @@ MINION = re.compile(r"(?!-)[^\s\x00-\x1f\x7f/\\,*?\[\]'\"`$;&|<>]{1,250}")
 
 #: when a look was started for a cluster; Salt reloads this file each minute, and it is empty then.
 _STARTED: dict[str, float] = {}
-
-
-def __virtual__() -> str:
-    return __virtualname__
 
 
 def event(minion: Any, kind: Any = "", wrong: Any = False) -> str:

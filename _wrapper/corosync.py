@@ -18,7 +18,6 @@ from pve_corosync.pillar import reader
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __context__, __opts__, __pillar__, __salt__
 
-__virtualname__ = "corosync"
 
 #: what a node says that got the modules without the package that they import: Salt 3006 packs it if it is
 #: told to.
@@ -26,10 +25,6 @@ NO_PACKAGE = ("No module named 'pve_corosync'", "is not available")
 NOT_SENT = "salt-ssh did not send pve-corosync to the node."
 ADD_SETTING = "On Salt 3006, add this line to the master's configuration:\n  thin_extra_mods: pve_corosync"
 SEND_AGAIN = "Send the code again:\n  salt-ssh -t {id} corosync.status"
-
-
-def __virtual__() -> str:
-    return __virtualname__
 
 
 def status(skip: Any = None) -> dict:
