@@ -219,10 +219,8 @@ def _has_key(minion: str) -> bool:
 
 
 def _note(minion: str) -> dict[str, Any]:
-    path = os.path.join(__opts__["cachedir"], FOLDER, f"{minion}.json")
     try:
-        with open(path, encoding="utf-8") as file:
-            note = json.load(file)
+        note = json.loads(_locate_mark(minion, "json").read_text(encoding="utf-8"))
     except (OSError, ValueError):
         return {}
     return note if isinstance(note, dict) else {}
@@ -233,10 +231,8 @@ def _held(path: Any) -> bool:
     try:
         with open(str(path), encoding="ascii") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return True
-    except OSError:
-        return False
+    except OSError as exc:
+        return isinstance(exc, BlockingIOError)
     return False
 
 

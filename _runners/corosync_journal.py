@@ -101,10 +101,8 @@ def report(run: Name | None = None, out: Line | None = None) -> Report:
         salt-run corosync.report
         salt-run corosync.report 20261123140000000000 out=/tmp/failover.html
     """
-    extension = os.path.splitext(out)[1] if out is not None else ".md"
-    if extension not in RENDERERS or (
-        out is not None and not os.path.isdir(os.path.dirname(os.path.abspath(out)))
-    ):
+    extension = os.path.splitext(out)[1] if out else ".md"
+    if extension not in RENDERERS or (out and not os.path.isdir(os.path.dirname(os.path.abspath(out)))):
         allowed = "; allowed: a file that ends with .html or .md, in a folder that exists"
         raise RunError(bad_argument("out", out, allowed, "write out=/tmp/run.html"))
     if journals := _read_journals(run, 1):
@@ -117,25 +115,18 @@ def report(run: Name | None = None, out: Line | None = None) -> Report:
     else:
         raise _make_unknown_run_error("run", run)
     page = RENDERERS[extension](outage_report.Account(lines, summary))
+    common: Report = {"run": jid, "findings": [], "retcode": exit_codes.OK}
     if out is None:
-        return {"text": page, "run": jid, "findings": [], "result": "ok", "retcode": exit_codes.OK}
+        return common | {"text": page, "result": "ok"}
     try:
         with salt.utils.atomicfile.atomic_open(out, "w") as file:
             file.write(page)
     except OSError as exc:
-        reason = (
-            f": {exc.strerror}; the master runs as user {salt.utils.user.get_user()}, who cannot write there"
-        )
+        user = salt.utils.user.get_user()
+        reason = f": {exc.strerror}; the master runs as user {user}, who cannot write there"
         remedy = "choose a folder that this user can write to: out=/tmp/run.html"
         raise RunError(bad_argument("out", out, reason, remedy)) from exc
-    return {
-        "run": jid,
-        "file": out,
-        "findings": [],
-        "summary": f"report written to {out}",
-        "result": "written",
-        "retcode": exit_codes.OK,
-    }
+    return common | {"file": out, "summary": f"report written to {out}", "result": "written"}
 
 
 def _read_journals(run: str | None, last: int) -> list[tuple[str, list[dict], bool]]:

@@ -6,7 +6,7 @@ Part of the runner ``corosync``.
 .. versionadded:: 0.1.0
 """
 
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 from pve_corosync.node.upgrade import renew
 
@@ -20,6 +20,7 @@ from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run
 from pve_corosync.members import recover as recover_run
 from pve_corosync.members import remove as remove_run
+from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
 
 if TYPE_CHECKING:
@@ -87,9 +88,7 @@ def rebuild(
         salt-run corosync.rebuild pve2
         salt-run state.orchestrate orch.rebuild pillar='{"node": "pve2"}'
     """
-    managed, request = managed_cluster.load_with_request(
-        salt_master.of(globals()), force=force, cluster=cluster
-    )
+    managed, request = _load(cluster, force=force)
     with managed.lock(progress, gives_way=test or bool(__context__.get(master.ASKED))):
         return rebuild_run.rebuild(request, managed, node, test=test)
 
@@ -144,9 +143,7 @@ def recover(
 
         salt-run corosync.recover 200 test=True
     """
-    managed, request = managed_cluster.load_with_request(
-        salt_master.of(globals()), force=force, cluster=cluster
-    )
+    managed, request = _load(cluster, force=force)
     with managed.lock(progress, gives_way=True):
         return recover_run.recover(request, managed, guest, test=test, to=to)
 
@@ -200,9 +197,7 @@ def remove(
         salt-run corosync.remove pve3
         salt-run state.orchestrate orch.remove pillar='{"node": "pve3"}'
     """
-    managed, request = managed_cluster.load_with_request(
-        salt_master.of(globals()), force=force, cluster=cluster
-    )
+    managed, request = _load(cluster, force=force)
     with managed.lock(progress, gives_way=test):
         return remove_run.remove(request, managed, node, test=test)
 
@@ -250,9 +245,7 @@ def device(
         salt-run corosync.device test=True
         salt-run state.orchestrate orch.device
     """
-    managed, request = managed_cluster.load_with_request(
-        salt_master.of(globals()), force=force, cluster=cluster
-    )
+    managed, request = _load(cluster, force=force)
     with managed.lock(progress, gives_way=test):
         return qdevice.device(request, managed, test=test)
 
@@ -300,9 +293,7 @@ def ready(
         salt-run corosync.ready pve2
         salt-run corosync.ready pve2 --out=json | grep '"result": "ready"' && salt pve2 system.reboot
     """
-    managed, request = managed_cluster.load_with_request(
-        salt_master.of(globals()), None, skip, force, cluster
-    )
+    managed, request = _load(cluster, skip=skip, force=force)
     return reboot_run.report_readiness(request, managed, managed.gather_unlocked()[0], node)
 
 
@@ -366,11 +357,13 @@ def reboot(
         salt-run corosync.reboot pve1,pve2
         salt-run state.orchestrate orch.reboot pillar='{"nodes": ["pve1", "pve2"]}'
     """
-    managed, request = managed_cluster.load_with_request(
-        salt_master.of(globals()), force=force, cluster=cluster
-    )
+    managed, request = _load(cluster, force=force)
     with managed.lock(progress, gives_way=True):
         nodes = reboot_run.select_nodes(request, nodes)
         return reboot_run.reboot(
             request, managed, *nodes, patience=timeout, maintenance=maintenance, test=test
         )
+
+
+def _load(cluster: str | None, **wanted: Any) -> tuple[managed_cluster.ManagedCluster, Request]:
+    return managed_cluster.load_with_request(salt_master.of(globals()), cluster=cluster, **wanted)
