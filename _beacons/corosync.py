@@ -143,9 +143,7 @@ def _news(look: dict, wrong: list[str], now: float, options: dict) -> tuple[str 
     before = _SEEN.get("look")
     said = _SEEN.get("said", now)
     had = _SEEN.get("wrong")
-    changes = []
-    if before:
-        changes = _changes(before, look)
+    changes = _changes(before, look) if before else []
     _SEEN.update(look=look, wrong=wrong)
     if before is None:
         kind = "begin"
@@ -185,10 +183,7 @@ def _changes(before: dict, look: dict) -> list[str]:
 
 
 def _links(look: dict) -> dict[tuple[str, str], bool]:
-    connected: dict[tuple[str, str], bool] = {}
-    for node, links in look["links"].items():
-        connected |= {(node, link): up for link, up in links.items()}
-    return connected
+    return {(node, link): up for node, links in look["links"].items() for link, up in links.items()}
 
 
 def _wrong(look: dict, now: float) -> list[str]:

@@ -11,11 +11,6 @@ from typing import TYPE_CHECKING, Any
 
 import salt.utils.color
 
-try:
-    from pve_corosync import render as show
-except ImportError:  # Salt's loader of outputters does not have the folder of synced utils on the path
-    show = None  # type: ignore[assignment]
-
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__
 
@@ -33,18 +28,18 @@ def output(data: Any, **kwargs: Any) -> str:
 
         salt-run corosync.status --out=corosync_table
     """
-    show_ = _shown()
+    render = _import_render()
     if not isinstance(data, dict):
-        return show_.clean(str(data))
+        return render.clean(str(data))
     if data.keys() == {"retcode"}:
         return ""  # the text was refused, and standard error has the reason
     colours = salt.utils.color.get_colors(_uses_colour(), __opts__.get("color_theme"))
     parts = []
     for name, report in ({"local": data} if "do" in data else data).items():
-        lines = [show_.clean(str(report))]
+        lines = [render.clean(str(report))]
         if isinstance(report, dict) and "do" in report:
-            lines = show_.add_colours(show_.format_report(report), colours)
-        parts += lines if name == "local" else [show_.clean(f"{name}:"), *lines]
+            lines = render.add_colours(render.format_report(report), colours)
+        parts += lines if name == "local" else [render.clean(f"{name}:"), *lines]
     return "\n".join(parts)
 
 
@@ -54,9 +49,8 @@ def _uses_colour() -> bool:
     return bool(__opts__.get("color")) and not refused
 
 
-def _shown() -> Any:
-    if show is not None:
-        return show
+def _import_render() -> Any:
+    """Import the renderer; Salt's loader of outputters lacks the folder of synced utils on the path."""
     folder = os.path.join(__opts__["extension_modules"], "utils")
     sys.path.append(folder)
     try:

@@ -182,10 +182,8 @@ def watch_timer_managed(name: Name, enabled: Flag = True) -> dict:
     """
     timer = __salt__["corosync.set_watch_timer"](enabled, test=__opts__["test"])
     wanted = "installed" if enabled else "removed"
-    if not timer["changed"]:
-        return {"comment": format_message(f"watch-timer/{wanted}", unit=timer["unit"])}
-    changes = {wanted: timer["unit"]}
-    if __opts__["test"]:
+    changes = {wanted: timer["unit"]} if timer["changed"] else {}
+    if changes and __opts__["test"]:
         comment = format_message("watch-timer/test", unit=timer["unit"], change=wanted)
         return {"changes": changes, "result": None, "comment": comment}
     return {"changes": changes, "comment": format_message(f"watch-timer/{wanted}", unit=timer["unit"])}

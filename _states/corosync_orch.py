@@ -75,6 +75,8 @@ ASKS = ("verify", "probe")
 FAILOVER = "corosync_run.failover"
 SHARED = "corosync_run.shared"
 OPEN = "corosync_run.open"
+#: in ``__context__``: the keys that the operator has put into the pillar.
+GIVEN = "corosync_run.given"
 
 
 def __virtual__() -> str | tuple[bool, str]:
@@ -199,10 +201,9 @@ def _report(function: str, orchestration: str, arguments: dict, **more: object) 
     test = bool(__opts__["test"])
     # a key of the operator's own is for states of his own; one that is nearly ours is a typing error
     ours = PILLAR[orchestration]
-    others = sorted(set(given) - set(ours))
-    near = [key for key in others if difflib.get_close_matches(str(key).lower(), ours, 1, NEAR)]
-    unknown = sorted({*near, *NO_KEYS.intersection(others)})
-    if unknown:
+    others = set(given) - set(ours)
+    near = {key for key in others if difflib.get_close_matches(str(key).lower(), ours, 1, NEAR)}
+    if unknown := sorted(near | (others & NO_KEYS)):
         keys = ", ".join(map(repr, unknown))
         allowed = ", ".join(ours)
         text = f"orch.{orchestration} knows no pillar key {keys}; allowed: {allowed}. Nothing was done"
@@ -294,9 +295,8 @@ def _run(orchestration: str, given: dict, test: bool) -> dict:
     name = typed if typed == f"corosync.{own}" else own
     command = shlex.join(["salt-run", "state.orchestrate", name, *_list_environments()])
     if given:
-        command += (
-            f" pillar={commands.quote_json(json.loads(json.dumps(given, sort_keys=True, default=str)))}"
-        )
+        pillar = json.loads(json.dumps(given, sort_keys=True, default=str))
+        command += f" pillar={commands.quote_json(pillar)}"
     jid = globals().get("__orchestration_jid__")
     run = {"command": command, "user": salt_caller.find_user(__opts__, globals().get("__user__"))}
     return run | ({"jid": jid} if jid and not test else {})
@@ -304,14 +304,12 @@ def _run(orchestration: str, given: dict, test: bool) -> dict:
 
 def _given() -> dict:
     """Return what the operator put into this orchestration's pillar: what the master's own pillar lacks."""
-    if "corosync_run.given" not in __context__:
+    if GIVEN not in __context__:
         # with the pillar that is compiled already in it, the options would give the operator's keys again
         opts = {key: value for key, value in __opts__.items() if key != "pillar"}
         environments = {key: opts.get(key) for key in ("saltenv", "pillarenv")}
         compiled = salt.pillar.get_pillar(opts, dict(__grains__), opts["id"], **environments)
         own = compiled.compile_pillar()
         merged = dict(__pillar__)
-        __context__["corosync_run.given"] = {
-            key: value for key, value in merged.items() if key not in own and key != "_errors"
-        }
-    return __context__["corosync_run.given"]
+        __context__[GIVEN] = {key: merged[key] for key in merged if key not in own and key != "_errors"}
+    return __context__[GIVEN]

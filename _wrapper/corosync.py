@@ -61,7 +61,7 @@ def failover(layout: Any = None, **more: Any) -> dict:
 
         salt-ssh -L pve1,pve2 corosync.failover degraded
     """
-    return _change("failover", layout, more)
+    return _asked("failover", layout=layout, **more)
 
 
 def failback(layout: Any = None, **more: Any) -> dict:
@@ -80,7 +80,7 @@ def failback(layout: Any = None, **more: Any) -> dict:
 
         salt-ssh -L pve1,pve2 corosync.failback
     """
-    return _change("failback", layout, more)
+    return _asked("failback", layout=layout, **more)
 
 
 def plan(layout: Any = None, degraded: Any = False, skip: Any = None, force: Any = None) -> dict:
@@ -125,20 +125,15 @@ def apply(layout: Any = None, **more: Any) -> dict:
 
         salt-ssh pve1 corosync.apply
     """
-    return _change("apply", layout, more)
-
-
-def _change(function: str, layout: Any, more: dict[str, Any]) -> dict:
-    given = {key: value for key, value in more.items() if not key.startswith("__")}
-    return _asked(function, layout=layout, **given)
+    return _asked("apply", layout=layout, **more)
 
 
 def _asked(function: str, **given: Any) -> dict:
     """Call a function of the execution module on the node, and return what ``salt-call`` printed there."""
-    pillar = reader.plain(__pillar__.get("corosync"))
-    if pillar is not None:
+    given = {key: value for key, value in given.items() if value is not None and not key.startswith("__")}
+    if (pillar := reader.plain(__pillar__.get("corosync"))) is not None:
         given["pillar"] = pillar
-    words = [f"{key}={json.dumps(value)}" for key, value in given.items() if value is not None]
+    words = [f"{key}={json.dumps(value)}" for key, value in given.items()]
     opts = __salt__.minion_opts
     door = {**(opts.get("pve_corosync") or {}), "over_ssh": True}
     if function not in ("status", "plan"):

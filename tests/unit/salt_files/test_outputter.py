@@ -10,6 +10,10 @@ from _output import corosync_table
 EVIL = "a\x1b[2J\x1b]0;title\x07\x00b\nc"
 
 
+def set_options(monkeypatch, **options):
+    monkeypatch.setattr(corosync_table, "__opts__", {"extension_modules": "/x"} | options, raising=False)
+
+
 @pytest.mark.parametrize(
     ("data", "expected"),
     [
@@ -19,13 +23,8 @@ EVIL = "a\x1b[2J\x1b]0;title\x07\x00b\nc"
         ({"local": {"do": "x", "summary": "a\x1b[2Jb"}}, "corosync.x: ab"),
     ],
 )
-@pytest.mark.parametrize("synced", [True, False])
-def test_control_characters_are_taken_out_of_everything(monkeypatch, data, expected, synced):
-    monkeypatch.setattr(
-        corosync_table, "__opts__", {"color": False, "extension_modules": "/x"}, raising=False
-    )
-    if not synced:
-        monkeypatch.setattr(corosync_table, "show", None)
+def test_control_characters_are_taken_out_of_everything(monkeypatch, data, expected):
+    set_options(monkeypatch, color=False)
     assert corosync_table.output(data) == expected
 
 
@@ -34,12 +33,12 @@ def test_control_characters_are_taken_out_of_everything(monkeypatch, data, expec
 )
 def test_no_color_is_honoured(monkeypatch, variable, forced, coloured):
     monkeypatch.setenv("NO_COLOR", variable)
-    monkeypatch.setattr(corosync_table, "__opts__", {"color": True, "force_color": forced}, raising=False)
+    set_options(monkeypatch, color=True, force_color=forced)
     assert ("\x1b" in corosync_table.output({"do": "x", "summary": "NO QUORUM"})) is coloured
 
 
 def test_salts_own_colours_stay(monkeypatch):
     monkeypatch.delenv("NO_COLOR", raising=False)
-    monkeypatch.setattr(corosync_table, "__opts__", {"color": True}, raising=False)
+    set_options(monkeypatch, color=True)
     told = corosync_table.output({"do": "x", "summary": "\x1b[2JNO QUORUM"})
     assert "\x1b[2J" not in told and "NO QUORUM" in told and told.count("\x1b") >= 2
