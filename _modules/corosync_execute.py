@@ -146,10 +146,10 @@ def finish(
         salt 'pve*' corosync.finish run1
     """
     try:
-        if not confirm:
+        if confirm:
+            _await_confirm(txn, confirm)
+        else:
             disarm_back(txn)
-        elif not _await_confirm(txn, confirm):
-            raise CommandExecutionError("no way back is ready here any more")
     finally:
         with runs.locked("run", 10.0):
             held = runs.give_back(txn)
@@ -249,7 +249,7 @@ def _replace_rollback(txn: str, rollback: dict | None) -> str:
 
 
 @public
-def _arm_back(txn: Txn, layout: Name | None, pillar: Data, quiet: Seconds, confirm: Flag = False) -> bool:
+def _arm_back(txn: Txn, layout: Name | None, pillar: Data, quiet: Seconds, confirm: Flag = False) -> None:
     """Arm the rollback of a run: a timer that restores a layout on this node if the run is lost.
 
     :param txn: The ID of the run.
@@ -263,7 +263,7 @@ def _arm_back(txn: Txn, layout: Name | None, pillar: Data, quiet: Seconds, confi
     """
     quorum = __salt__["corosync.quorum"]() or {}
     record = {"txn": txn, "layout": layout, "pillar": pillar, "quiet": quiet, "confirm": confirm}
-    return _arm_timer(record | {"quorate": bool(quorum.get("quorate")), "due": None}, quiet)
+    _arm_timer(record | {"quorate": bool(quorum.get("quorate")), "due": None}, quiet)
 
 
 @public
@@ -291,8 +291,8 @@ def disarm_back(txn: Txn | None = None) -> str | None:
     return record["layout"] if record else None
 
 
-def _await_confirm(txn: str, seconds: float) -> bool:
-    """Set the rollback timer to the deadline for a run's confirmation, and return whether the timer is set.
+def _await_confirm(txn: str, seconds: float) -> None:
+    """Set the rollback timer to the deadline for a run's confirmation.
 
     A change made with ``confirm`` stays only if the operator runs ``corosync.confirm`` in time. The node
     rolls back at the deadline, unless ``corosync.disarm_back`` is called first.
@@ -302,14 +302,13 @@ def _await_confirm(txn: str, seconds: float) -> bool:
     """
     record = systemd_timer.ROLLBACK.read_record()
     if not record or record["txn"] != txn:
-        return False
-    return _arm_timer(record | {"due": time.time() + seconds}, seconds)
+        raise CommandExecutionError("no way back is ready here any more")
+    _arm_timer(record | {"due": time.time() + seconds}, seconds)
 
 
-def _arm_timer(record: dict, delay: float) -> bool:
+def _arm_timer(record: dict, delay: float) -> None:
     """Set the timer for this node's rollback."""
     systemd_timer.ROLLBACK.arm(record, [*_build_rollback_command(), record["txn"]], delay)
-    return True
 
 
 def _build_rollback_command() -> list[str]:

@@ -47,7 +47,7 @@ PID_FILE = "/run/corosync.pid"
 HISTORY = "corosync.link_history"
 VERSION = re.compile(rb"^[ \t]*config_version\s*:\s*(\d+)\s*$", re.MULTILINE)
 
-_STATE: dict[str, Any] = {"holder": None, "last": None}
+_STATE: dict[str, Any] = {"holder": None}
 
 
 def look(patience: Any = PATIENCE_S, counts: Any = False) -> dict[str, Any]:
@@ -298,9 +298,7 @@ class Holder:
         link."""
         silent = {}
         intervals = {}
-        down: set[str] = set()
-        for rows in links.values():
-            down.update(number for number, up in rows.items() if not up)
+        down = {number for rows in links.values() for number, up in rows.items() if not up}
         for number in sorted(down):
             key = f"runtime.config.totem.interface.{number}.knet_ping_"
             timeout, interval = (_get(icmap, key + name) for name in ("timeout", "interval"))

@@ -24,8 +24,7 @@ from pve_corosync.fleet import metrics as metrics_of
 from pve_corosync.fleet import node_view
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.node import daemon, files, runs, stalled_transfers, subprocesses, timed_write
-from pve_corosync.pillar import reader
-from pve_corosync.pillar.config import load_config
+from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.tools import corosync, counters
 from salt.exceptions import CommandExecutionError
 
@@ -62,20 +61,15 @@ def metrics(path: Path | None = None) -> str:
         salt pve1 corosync.metrics /var/lib/prometheus/node-exporter/corosync.prom
     """
     minion = LocalMinion(__salt__, __opts__, __grains__, __pillar__)
-    known: dict[str, Any] = {}
-    wanted = None
+    # If the pillar is invalid, which corosync.status reports, omit the metrics that need it, such as those of
+    # its layouts, its networks and the watch.
+    config = parse_pillar(minion.load_pillar()[0]).config
+    known: dict[str, Any] = config.layouts if config else {}
+    wanted = config.default_layout if config else None
     watch = None
-    try:
-        config = load_config(minion.load_pillar()[0])
-        known = config.layouts
-        wanted = config.default_layout
-        if config.watch:
-            watch = {"armed": bool(config.watch.failover), "looked": runs.watch_looked()}
-            watch["blocked"] = runs.is_watch_blocked()
-    except reader.LayoutError:
-        # The pillar is invalid, which corosync.status reports. Omit the metrics that need the pillar, such
-        # as those of its layouts, its networks and the watch.
-        known = {}
+    if config and config.watch:
+        watch = {"armed": bool(config.watch.failover), "looked": runs.watch_looked()}
+        watch["blocked"] = runs.is_watch_blocked()
     facts = __salt__["corosync.facts"](periodic=True)
     if wanted:
         facts = node_view.add_pings(facts, known[wanted], __salt__["corosync.ping"])
@@ -84,15 +78,9 @@ def metrics(path: Path | None = None) -> str:
     is_hung = facts["pmxcfs"]["state"] == "hung"
     facts["orphaned_imports"] = None if is_hung else stalled_transfers.count_orphans()
     stats = daemon.parse_output(corosync.cmap, subprocesses.run(counters.COMMAND, daemon.TIMEOUT))
+    counts = counters.Counters(stats) if stats else None
     text = metrics_of.text(
-        facts,
-        known,
-        wanted,
-        runs.newest_outcome(),
-        time.time(),
-        watch,
-        runs.rehearsed(),
-        counters.Counters(stats) if stats else None,
+        facts, known, wanted, runs.newest_outcome(), time.time(), watch, runs.rehearsed(), counts
     )
     if path is None:
         return text

@@ -253,9 +253,8 @@ def _list_outdated_peers() -> list[str]:
         address = named[peer][0]
         certificate = _certificate(path, files[path], peer, address)[0]
         is_foreign = bool(certificate) and _is_foreign(files[path], files[AUTHORITY])
-        if certificates.needs_renewal(
-            {"certificate": certificate, "foreign": is_foreign}, address, keep=False
-        ):
+        known = {"certificate": certificate, "foreign": is_foreign}
+        if certificates.needs_renewal(known, address, keep=False):
             outdated.append(peer)
     return outdated
 

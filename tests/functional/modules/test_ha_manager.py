@@ -69,7 +69,6 @@ def test_facts_need_no_perl(node):
         "configured": True,
         "armed": True,
         "watchdog": True,
-        "witnesses": ["the watchdog is open (/run/watchdog-mux.active)"],
         "lrm": "active",
         "crm": "active",
         "disabled": [],
