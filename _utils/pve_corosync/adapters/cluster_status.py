@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from pve_corosync.adapters import managed_cluster, master_checks
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import ordered
@@ -18,16 +16,12 @@ def query_status(
 ) -> tuple[Report, Cluster]:
     """Query the nodes; return the report of ``corosync.status``, and the cluster that it describes."""
     observed, findings = managed.gather_unlocked()
-    context: dict[str, Any] = {
-        "skip": managed.skip,
-        "past": managed.read_past_runs(),
-        "watched_since": watched_since,
-    }
+    history = {"past": managed.read_past_runs(), "watched_since": watched_since}
     findings += managed.master.served()
     findings += report_damaged(stored_records.find_damaged(managed.folder))
     findings += master_checks.check_disk(managed)
     report, observed = examine_cluster(
-        managed.name, managed.parsed_pillar, managed, observed, findings, **context
+        managed.name, managed.parsed_pillar, managed, observed, findings, skip=managed.skip, **history
     )
     # Check whether the master runs inside the cluster only if the cluster is healthy. The check may call the
     # nodes, which would delay the report of a fault.

@@ -65,12 +65,6 @@ def _read_owner(folder: str) -> dict:
     return owner if isinstance(owner, dict) else {}
 
 
-def find_lock_holder(folder: str) -> str | None:
-    """Return the job ID of the run that holds the cluster's lock, or None."""
-    jid = read_lock_holder(folder).get("jid")
-    return None if jid is None else str(jid)
-
-
 def yields_to_outage(holder: dict) -> bool:
     """Return whether the run that holds the lock must give it up to a run that deals with an outage.
 

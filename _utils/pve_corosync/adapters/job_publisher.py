@@ -157,11 +157,10 @@ class JobPublisher:
                         on_response(answer.minion, answer.event)
                 elif answer and answer.jid == liveness.question:
                     liveness.handle_answer(answer)
-                gone = {}
                 if not (deadline.draining or connecting):
                     gone = liveness.ask(pending - set(optional))
-                events |= _make_lost_events(gone)
-                pending -= gone.keys()
+                    events |= _make_lost_events(gone)
+                    pending -= gone.keys()
             if patience > wait:
                 events |= _make_lost_events(liveness.give_up(missing), code="slow")
         return events

@@ -367,9 +367,7 @@ class _Lookup:
         # a retired minion may be the only one that the index lacked, and its pillar proves nothing
         has_node = any(minion in dict(nodes).values() for nodes, have in claims.items() for minion in have)
         if len(claims) > 1 or not proven or not has_node:
-            named: set[str] = set()
-            for nodes in claims:
-                named.update(dict(nodes).values())
+            named = {minion for nodes in claims for _node, minion in nodes}
             others = self.claims(sorted(named.intersection(self.keys) - set(minions))).get(name, [])
             for minion in self._prefer_grains(minions + others):
                 if minion in others:
@@ -423,9 +421,8 @@ class _Lookup:
     def _by_grains(self, item: Finding) -> Finding:
         """Return the finding on a cluster that is not found, with what may hide it; what the index says of
         minions without grains stays."""
-        minions = self.master.without_grains(
-            [minion for minion in self.keys if self._pillar(minion)[0] is None]
-        )
+        unclaimed = [minion for minion in self.keys if self._pillar(minion)[0] is None]
+        minions = self.master.without_grains(unclaimed)
         if not minions:
             return item
         self.known |= {minion: self.before[minion] for minion in minions if minion in self.before}
@@ -447,16 +444,13 @@ def _severity(own: dict) -> str:
 
 def _disputed(name: str, claims: dict[Nodes, list[str]], taken: str) -> Finding:
     """Return the finding on pillars that claim one cluster and name other nodes."""
-    claimed = []
-    minions = []
-    for nodes, have in sorted(claims.items(), key=lambda item: item[1]):
-        claimed.append(format_message("claim", minions=have, nodes=[*dict(nodes)] or ["none"]))
-        minions += have
+    rows = sorted((have, [*dict(nodes)]) for nodes, have in claims.items())
+    claimed = [format_message("claim", minions=have, nodes=names or ["none"]) for have, names in rows]
     return found(
         "cluster-claimed",
         "" if taken else "undecided",
         severity="warning" if taken else "error",
         words={"claims": claimed, "taken": taken},
         cluster=name,
-        minions=sorted(minions),
+        minions=sorted(minion for have in claims.values() for minion in have),
     )

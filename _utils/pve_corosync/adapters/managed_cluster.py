@@ -56,8 +56,7 @@ class ManagedCluster(MasterRunBackend):
     ):
         self.settings = parse_settings(master.opts.get("pve_corosync"))
         self.skip = list(skip or ())
-        known = lookup.cluster(master, self.settings["minions"], cluster, for_state)
-        name, self.pillar, findings = known
+        name, self.pillar, findings = lookup.cluster(master, self.settings["minions"], cluster, for_state)
         self.findings = findings + check_setting_names(master.opts.get("pve_corosync"))
         #: the errors of the current pillar, if it is invalid and :attr:`pillar` is the last good copy;
         #: otherwise empty
@@ -69,13 +68,9 @@ class ManagedCluster(MasterRunBackend):
         #: whether the nodes' facts have once passed without an error, such as code that differs from the
         #: master's. From then on, differing code is only a warning.
         self.is_admitted = False
-        unknown = []
-        for node in self.skip:
-            if node not in self.minions:
-                words = {"allowed": sorted(self.minions), "given": node}
-                unknown.append(found("skip-unknown", "argument", words=words))
-        if unknown:
-            raise RunError(unknown)
+        if unknown := [node for node in self.skip if node not in self.minions]:
+            rows = [{"allowed": sorted(self.minions), "given": node} for node in unknown]
+            raise RunError([found("skip-unknown", "argument", words=words) for words in rows])
         self.accepted = master.accepted(list(self.minions.values()), "list")
         self.boot = files.boot_id()  #: the boot ID of the master's machine
         super().__init__(master, name)  # starts the run's clock

@@ -163,9 +163,7 @@ class MasterRunBackend(base.BaseBackend):
 
         The result is empty while another run holds that lock, because one of the IDs may be that run's.
         """
-        if not cluster_store.is_idle(self.folder):
-            return frozenset()
-        return self.finished_runs
+        return self.finished_runs if cluster_store.is_idle(self.folder) else frozenset()
 
     @property
     def finished_runs(self) -> frozenset[str]:
@@ -176,11 +174,8 @@ class MasterRunBackend(base.BaseBackend):
         caller holds the cluster's lock on this master, or that lock is free.
         """
         suffixes = ["".join(row) for row in itertools.product(("", *NEXT), ("", LAST), ("", AGAIN, BACK))]
-        names = set()
-        for path in self._earlier_journals():
-            jid = os.path.basename(path).removesuffix(".jsonl")
-            names |= {f"{jid}{suffix}" for suffix in suffixes}
-        return frozenset(names)
+        jids = [os.path.basename(path).removesuffix(".jsonl") for path in self._earlier_journals()]
+        return frozenset(f"{jid}{suffix}" for jid in jids for suffix in suffixes)
 
     # -- the run's journal and progress
 
@@ -216,10 +211,8 @@ class MasterRunBackend(base.BaseBackend):
 
     def list_active_runs(self) -> list[str]:
         """Return a list with the job ID of the other run that holds this cluster's lock; empty if none."""
-        jid = cluster_store.find_lock_holder(self.folder)
-        if jid is None or jid == self.jid:
-            return []
-        return [jid]
+        jid = cluster_store.read_lock_holder(self.folder).get("jid")
+        return [] if jid in (None, self.jid) else [str(jid)]
 
     def read_unfinished_attempts(self, operation: str, node: str) -> list[dict]:
         """Return the journal lines of recent attempts at an operation on a node since its last success."""

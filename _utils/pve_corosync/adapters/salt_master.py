@@ -95,7 +95,7 @@ def of(runner: dict) -> master.Master:
         job_cache=LocalJobCache(opts),
         collect_inputs=lambda minions, one_is_enough=False: inputs.collect(minions, one_is_enough),
         without_grains=lambda minions: [minion for minion in minions if not inputs.get_grains(minion)],
-        served=Served(opts).findings,
+        served=functools.partial(check_served, opts),
         reached=lambda minions: _reached(opts, minions),
         read_mines=functools.partial(salt_pillar.read_mines, opts),
         read_sent_digest=functools.partial(salt_pillar.read_sent_digest, opts),
@@ -202,42 +202,28 @@ class Client:
         return self.made.run_job(*args, **kwargs)
 
 
-class Served:
-    """The files that a master serves: one of an operator's own may stand in front of this project's."""
+def check_served(opts: dict) -> list[Finding]:
+    """Return findings on what a master serves: an operator's own file may stand in front of ours."""
+    from pve_corosync.adapters import salt_config  # a failover does not load it
 
-    def __init__(self, opts: dict):
-        self.opts = opts
+    findings = salt_config.check_drop_in(opts)
+    server = salt.fileserver.Fileserver(salt_pillar.without_git(opts))
+    if others := [name for name in ORCHESTRATIONS if _is_foreign(server, f"orch/{name}.sls")]:
+        command = f"salt-run state.orchestrate corosync.orch.{others[0]}"
+        words = {"names": [f"orch.{name}" for name in others], "command": command}
+        findings.append(found("orch-other", words=words, orchestrations=others))
+    return findings
 
-    @functools.cached_property
-    def texts(self) -> dict[str, str]:
-        """The files that matter here, as they are served; "" where there is none."""
-        server = salt.fileserver.Fileserver(salt_pillar.without_git(self.opts))
-        texts = {}
-        for path in (f"orch/{name}.sls" for name in ORCHESTRATIONS):
-            try:
-                data = server.serve_file({"path": path, "saltenv": "base", "loc": 0}).get("data") or ""
-            except (SaltException, OSError) as exc:  # the master can serve it, this process cannot
-                log.warning("%s cannot be looked at: %s", path, exc)
-                data = ""
-            texts[path] = data if isinstance(data, str) else data.decode("utf-8", "replace")
-        return texts
 
-    @property
-    def others(self) -> list[str]:
-        """The orchestrations in whose place the user's own file is served."""
-        texts = {name: self.texts[f"orch/{name}.sls"] for name in ORCHESTRATIONS}
-        return [name for name, text in texts.items() if text and f"corosync/orch/{name}.sls" not in text]
-
-    def findings(self) -> list[Finding]:
-        """Return what an operator has to know of it."""
-        from pve_corosync.adapters import salt_config  # a failover does not load it
-
-        findings = salt_config.check_drop_in(self.opts)
-        if self.others:
-            command = f"salt-run state.orchestrate corosync.orch.{self.others[0]}"
-            words = {"names": [f"orch.{name}" for name in self.others], "command": command}
-            findings.append(found("orch-other", words=words, orchestrations=self.others))
-        return findings
+def _is_foreign(server: salt.fileserver.Fileserver, path: str) -> bool:
+    """Return whether the user's own file is served in place of one of this project's orchestrations."""
+    try:
+        data = server.serve_file({"path": path, "saltenv": "base", "loc": 0}).get("data") or ""
+    except (SaltException, OSError) as exc:  # the master can serve it, this process cannot
+        log.warning("%s cannot be looked at: %s", path, exc)
+        return False
+    text = data if isinstance(data, str) else data.decode("utf-8", "replace")
+    return bool(text) and f"corosync/{path}" not in text
 
 
 class TextReturn(dict):
@@ -277,8 +263,8 @@ def public(work: Callable) -> Callable:
     text = function.signature.return_annotation is str
 
     def answer(*args: Any, **kwargs: Any) -> Mapping[str, Any]:
-        ours = {name: value for name, value in kwargs.items() if name in known}
-        ours = salt_caller.restore_typed(work.__globals__.get("__opts__") or {}, ours)
+        opts = work.__globals__.get("__opts__") or {}
+        ours = salt_caller.restore_typed(opts, {name: kwargs[name] for name in kwargs if name in known})
 
         def do() -> Report:
             refuse_unknown(f"corosync.{function.name}", kwargs, known)
@@ -293,7 +279,7 @@ def public(work: Callable) -> Callable:
         given = dict(zip(known, args)) | ours
         run = kwargs.get("__run")
         context = work.__globals__["__context__"]
-        typed = terminal.get_command_line(work.__globals__.get("__opts__") or {})
+        typed = terminal.get_command_line(opts)
         # nobody types the call of a reactor, and an operator who repeats it wants the usual screen
         options = [f"{key}={value}" for key, value in ours.items() if key not in ("progress", "brief")]
         words = [*map(str, args), *options]
@@ -301,7 +287,7 @@ def public(work: Callable) -> Callable:
         schedule = kwargs.get("__pub_schedule")
         user = f"schedule {schedule}" if schedule else ""
         done = terminal.handle_interrupt(do, run["command"] if run else typed)
-        saltenv = _find_saltenv(work.__globals__.get("__opts__") or {})
+        saltenv = _find_saltenv(opts)
         with commands.for_cluster(given.get("cluster"), run["command"] if run else "", line, saltenv):
             report = reported(function.name, done, context, run, line, user=user)
             if given.get("brief"):
@@ -311,7 +297,6 @@ def public(work: Callable) -> Callable:
         if report.get("text") is not None:
             return TextReturn(data=report["text"], outputter="txt")
         report["summary"] = f"no {function.name}"
-        opts = work.__globals__["__opts__"]
         if not opts.get("fun") or opts.get("output") not in (None, "txt"):
             return report
         # standard output is saved as the text that was asked for
@@ -387,8 +372,7 @@ def _done(work: Callable[[], Report], do: str) -> Report:
         more: Report = getattr(exc, "report", Report())
     except (SaltException, OSError) as exc:
         path = getattr(exc, "filename", None)
-        failed = found("master-failed", "file" if path else "", words={"path": path, "error": exc})
-        findings = [failed]
+        findings = [found("master-failed", "file" if path else "", words={"path": path, "error": exc})]
         retcode = exit_codes.FAILED
         more = {}
     summary = findings[0]["text"] if do in READS else refusal(findings)

@@ -12,7 +12,7 @@ import contextlib
 import fnmatch
 import logging
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 import salt.cache
@@ -67,8 +67,7 @@ def compiled(
         return slow(match, data, nodegroups)
 
     pillar.matchers = {MATCHER: matches}
-    with _Errors() as errors:
-        return errors.in_lines(pillar.compile_pillar())
+    return _compile(pillar)
 
 
 def addresses_of(opts: dict, minion: str) -> set[str]:
@@ -170,11 +169,8 @@ def broken(opts: dict, grains: dict, own: dict, findings: list[Finding]) -> list
     words = {"minion": opts["id"]}
     if texts and opts["file_client"] == "local":
         # Salt has left the lines to the log of a master, and there is none
-        how = _telling(opts)
-        pillar = salt.pillar.get_pillar(how, grains, opts["id"], opts.get("saltenv"))
-        with _Errors() as errors:
-            again = errors.in_lines(pillar.compile_pillar())
-        texts = again.get("_errors") or texts
+        pillar = salt.pillar.get_pillar(_telling(opts), grains, opts["id"], opts.get("saltenv"))
+        texts = _compile(pillar).get("_errors") or texts
         case = "local"
         roots = opts["pillar_roots"]
         words = {"folder": next(iter(roots.get(opts.get("pillarenv") or "base") or ()), "pillar_roots")}
@@ -211,46 +207,41 @@ def _git_works(opts: dict) -> bool:
     """
     remotes = repr([opts.get("gitfs_provider"), opts.get("gitfs_remotes")])
     if remotes not in _GIT_WORKS:
-        with _Errors("salt.utils.gitfs") as errors:
+        with _hide_errors("salt.utils.gitfs") as lines:
             try:
                 salt.fileserver.Fileserver(opts).init("gitfs")
                 _GIT_WORKS[remotes] = True
             except Exception as exc:
                 _GIT_WORKS[remotes] = False
-                log.warning("going on without GitFS: %s", next(iter(errors.lines), exc))
+                log.warning("going on without GitFS: %s", next(iter(lines), exc))
     return _GIT_WORKS[remotes]
 
 
-class _Errors(logging.Filter):
-    """Keeps Salt's traceback of each broken file from the terminal, and what only that tells: the line.
+def _compile(pillar: Any) -> dict:
+    """Have one of Salt's pillar objects compile, and return the pillar; its errors are a line each."""
+    with _hide_errors(*TELL) as lines:
+        data = pillar.compile_pillar()
+    errors = [render_error(text, lines.get(text)) for text in data.get("_errors") or ()]
+    return data | {"_errors": errors} if errors else data
 
-    :param names: the loggers that write them.
-    """
 
-    def __init__(self, *names: str) -> None:
-        super().__init__()
-        self.names = names or TELL
-        self.lines: dict[str, int | None] = {}
+@contextlib.contextmanager
+def _hide_errors(*loggers: str) -> Iterator[dict[str, int | None]]:
+    """Keep Salt's tracebacks from the terminal, and yield what only they tell: ``{message: line}``."""
+    lines: dict[str, int | None] = {}
 
-    def __enter__(self) -> _Errors:
-        for name in self.names:
-            logging.getLogger(name).addFilter(self)
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        for name in self.names:
-            logging.getLogger(name).removeFilter(self)
-
-    def filter(self, record: logging.LogRecord) -> bool:
-        """Tell whether a record is to be logged: the errors are in the pillar."""
+    def is_shown(record: logging.LogRecord) -> bool:
         if record.exc_info:
-            self.lines[record.getMessage()] = getattr(record.exc_info[1], "line_num", None)
+            lines[record.getMessage()] = getattr(record.exc_info[1], "line_num", None)
         return record.levelno < logging.ERROR
 
-    def in_lines(self, pillar: dict) -> dict:
-        """Return a pillar whose errors are a line each."""
-        errors = [render_error(text, self.lines.get(text)) for text in pillar.get("_errors") or ()]
-        return pillar | {"_errors": errors} if errors else pillar
+    for name in loggers:
+        logging.getLogger(name).addFilter(is_shown)
+    try:
+        yield lines
+    finally:
+        for name in loggers:
+            logging.getLogger(name).removeFilter(is_shown)
 
 
 #: a place as PyYAML names it, under the sentence on it; and as Jinja and JSON do, in that sentence.

@@ -53,9 +53,8 @@ def up_to(maximum: int, allow_zero: bool = False) -> ArgumentType:
             raise ValueError(value)
         return number
 
-    return ArgumentType(
-        read, f"seconds, {'0' if allow_zero else 'above 0'} to {maximum}, {timespec.OR_DURATION}"
-    )
+    lowest = "0" if allow_zero else "above 0"
+    return ArgumentType(read, f"seconds, {lowest} to {maximum}, {timespec.OR_DURATION}")
 
 
 def _parse_flag(value: Any) -> bool:

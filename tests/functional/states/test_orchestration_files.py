@@ -90,14 +90,14 @@ def test_a_foreign_orch_failover_does_not_replace_ours(master):
 
 
 def codes(opts):
-    return [item["code"] for item in salt_master.Served(opts).findings()]
+    return [item["code"] for item in salt_master.check_served(opts)]
 
 
 def test_status_reports_a_foreign_orchestration(master):
     opts = salt.config.master_config(str(master.parent / "master"))
     assert codes(opts) == []
     (master / "orch/nominal.sls").write_text("the database: test.nop\n")
-    (found,) = salt_master.Served(opts).findings()
+    (found,) = salt_master.check_served(opts)
     assert found["code"] == "orch-other" and found["data"] == {"orchestrations": ["nominal"]}
     assert found["remedy"].endswith("salt-run state.orchestrate corosync.orch.nominal")
 
