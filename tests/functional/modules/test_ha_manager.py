@@ -171,10 +171,10 @@ def test_stop_and_start_in_order(node):
     (node.path / "now").write_text(OLD.replace("lrm pve1 (active", "lrm pve1 (restart mode"))
     node.hook("on-stop", '[ "$1" != pve-ha-crm ] || rm -rf "$WORLD/root/run/watchdog-mux.active"')
     told = node.salt["ha_manager.stop_lrm"](timeout=5)
-    assert (told["state"], told["changed"], told["watchdog"]) == ("inactive", True, True)
+    assert (told["state"], told["changed"], node.watchdog.exists()) == ("inactive", True, True)
     assert node.salt["ha_manager.stop_lrm"](timeout=5)["changed"] is False
     told = node.salt["ha_manager.stop_crm"](timeout=5)
-    assert (told["state"], told["changed"], told["watchdog"]) == ("inactive", True, False)
+    assert (told["state"], told["changed"], node.watchdog.exists()) == ("inactive", True, False)
     assert node.salt["ha_manager.start_crm"](timeout=5)["state"] == "active"
     assert node.salt["ha_manager.start_lrm"](timeout=5)["changed"] is True
     assert node.salt["ha_manager.start_lrm"](timeout=5)["changed"] is False
