@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from typing import Any
 
 from pve_corosync.adapters import lookup
@@ -36,6 +37,7 @@ def has_environments(opts: dict) -> bool:
     return bool(opts.get("ext_pillar")) or set(opts.get("pillar_roots") or ()) != {"base"}
 
 
+@dataclass(eq=False)
 class PillarInputs:
     """The grains and environments of minions, for one command.
 
@@ -45,24 +47,18 @@ class PillarInputs:
     :param asks_environments: Whether the environments matter on this master; see :func:`has_environments`.
     """
 
-    def __init__(
-        self,
-        publish: Callable[..., dict[str, dict]],
-        read_grains: Callable[[str], dict | None],
-        read_request_time: Callable[[str], float | None],
-        state_dir: str,
-        asks_environments: bool,
-    ):
-        self.publish = publish
-        self.read_grains = read_grains
-        self.read_request_time = read_request_time
-        self.state_dir = state_dir
-        self.asks_environments = asks_environments
+    publish: Callable[..., dict[str, dict]]
+    read_grains: Callable[[str], dict | None]
+    read_request_time: Callable[[str], float | None]
+    state_dir: str
+    asks_environments: bool
+
+    def __post_init__(self) -> None:
         #: ``{minion: {"saltenv", "pillarenv", "asked"}}``, where ``asked`` is when the master asked the
         #: minion for these two settings. It has this command's answers, and the stored ones that are newer
         #: than the minions' last pillar request.
         self.reported: dict[str, dict] = {}
-        stored = lookup.get(state_dir, lookup.ENVIRONMENTS) if asks_environments else {}
+        stored = lookup.get(self.state_dir, lookup.ENVIRONMENTS) if self.asks_environments else {}
         #: the minions' environments as earlier commands have stored them, in the form of ``reported``
         self.stored = {
             name: row for name, row in stored.items() if not response_schemas.checked(row, _STORED_FORM)[1]
