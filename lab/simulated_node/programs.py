@@ -97,11 +97,13 @@ def journalctl(node: Node, words: list[str]) -> int:
 
 
 def ip(node: Node, words: list[str]) -> int:
-    """``ip [-d] -j addr``, ``ip -j route get ADDRESS from OWN`` and ``ip -brief -4 address``."""
+    """``ip [-d] -j addr``, ``ip -brief -4 address``, and ``ip route`` with ``get`` or ``match``."""
     import json
 
     own = node.world.read()["addresses"][node.name]
-    if "route" in words:
+    if "match" in words:
+        print(f"{words[-1].rpartition('.')[0]}.0/24 proto kernel scope link")
+    elif "route" in words:
         source = words[words.index("from") + 1]
         card = next((f"{name}0" for name, address in own.items() if address == source), None)
         print(json.dumps([{"dst": words[words.index("get") + 1], "dev": card}] if card else []))

@@ -140,7 +140,9 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
         return replace(plan if filters else AccessPlan(diff=plan.diff), is_first=is_first)
     move = None
     if current[node] != wanted[node]:
-        subnet = (_detect_local_network() if filters else None) or _find_subnet(current[node], own_addresses)
+        subnet = _find_subnet(current[node], own_addresses)
+        if filters and _list_routes(current[node]) != {subnet}:
+            subnet = _detect_local_network() or subnet
         move = firewall_access.NameMove(node, current, wanted, subnet if subnet != current[node] else None)
         data = firewall_access.keep(data, move)
     elif not filters:
@@ -318,6 +320,12 @@ def _read_state() -> tuple[bytes, dict[str, str | None]]:
         return b"", {}
     rows = pve.pmxcfs_members(members)["nodelist"]
     return text.encode("latin-1"), {name: row["ip"] and ip.canonical(row["ip"]) for name, row in rows.items()}
+
+
+def _list_routes(address: str) -> set[str]:
+    """Return the IPv4 routes that cover an address. pve-firewall takes its subnet from these, but is slow."""
+    routes = subprocesses.run(["ip", "-4", "route", "show", "match", address]).out
+    return {line.partition(" ")[0] for line in routes.splitlines()} - {"default"}
 
 
 def _detect_local_network() -> str | None:

@@ -134,5 +134,5 @@ def wait_until_loaded() -> str:
 
 
 def _read(name: str) -> bytes | None:
-    text = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
+    text = cluster_file.read_etc_pve(name)
     return None if text is None else text.encode("latin-1")

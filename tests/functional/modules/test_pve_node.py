@@ -473,6 +473,21 @@ def test_no_file_is_left_behind(node):
     assert [name for name in os.listdir(node.root / "etc") if name.startswith(".hosts")] == []
 
 
+@pytest.mark.parametrize(
+    ("route", "subnet"),
+    [("default via 198.51.100.254", "10.66.0.0/24"), ("10.66.0.0/16 dev eth0", "10.66.0.0/16")],
+)
+def test_the_firewall_is_asked_for_its_subnet_only_if_several_routes_could_be_it(node, route, subnet):
+    node.file("etc/pve/firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")
+    node.tool("pve-firewall", "echo 'network auto detect: 10.66.0.0/16'")
+    own = [{"local": at, "prefixlen": 24} for at in ("10.66.0.1", ADDRESSES["pve1"])]
+    routes = f"echo '{route}'; echo '10.66.0.0/24 dev eth0 proto kernel scope link src 10.66.0.1'"
+    addresses = f"echo '{json.dumps([{'ifname': 'eth0', 'addr_info': own}])}'"
+    node.tool("ip", f'if [ "$2" = route ]; then {routes}; else {addresses}; fi')
+    assert subnet in node.salt["pve_node.names"](ADDRESSES, test=True)["firewall"]["kept"]
+    assert bool(node.calls("pve-firewall")) == subnet.endswith("/16")
+
+
 def test_the_firewall_keeps_the_subnet_that_it_reports_until_it_is_reloaded_at_home(node):
     cluster_fw = node.file("etc/pve/firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")
     node.tool("pve-firewall", "echo 'network auto detect: 10.66.0.0/16'")
