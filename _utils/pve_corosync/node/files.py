@@ -386,7 +386,7 @@ def _read_sources(folder: str, recursive: bool = False) -> dict[str, bytes]:
     """Return ``{relative path: content}`` of the Python files. Every check asks, and pathlib is slow."""
     with contextlib.suppress(FileNotFoundError):  # a sync may be removing it
         paths = [path for path in upgrade.stat_sources(folder, recursive) if path.endswith(".py")]
-        return {os.path.relpath(path, folder): read(path) or b"" for path in paths}
+        return {path.removeprefix(f"{folder}/"): read(path) or b"" for path in paths}
     return {}
 
 
