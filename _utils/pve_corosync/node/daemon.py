@@ -75,15 +75,9 @@ def read_running_version() -> int | None:
     return (parse_output(corosync.cmap, result) or {}).get("totem.config_version")
 
 
-def read_unit_state() -> dict:
-    """Return the state of the corosync service: ``{"state", "result", "exit_status"}``."""
-    rows = system.blocks(query("unit")["unit"].out)[0]
-    status = rows.get("ExecMainStatus", "")
-    return {
-        "state": rows.get("ActiveState") or "unknown",
-        "result": rows.get("Result"),
-        "exit_status": int(status) if status.isdigit() else None,
-    }
+def read_unit_state() -> str:
+    """Return the state of the corosync service, such as ``active`` or ``failed``."""
+    return system.blocks(query("unit")["unit"].out)[0].get("ActiveState") or "unknown"
 
 
 def find_own_name(text: str | None, timeout: float = TIMEOUT) -> str:

@@ -257,7 +257,7 @@ class StepExecutor:
         self.end = max(self.end, time.monotonic() + 1.0)
         while True:
             self.wait(limit=2.0)
-            state = daemon.read_unit_state()["state"]
+            state = daemon.read_unit_state()
             if not self.outcome["missing"] or state not in ("active", "activating") or self.remaining() <= 0:
                 break
         if state not in ("active", "activating"):

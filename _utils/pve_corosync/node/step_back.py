@@ -45,7 +45,7 @@ def try_write(seconds: float) -> WriteTest:
         if is_last:
             break
         _drop_departed_nodes()
-    if daemon.read_unit_state()["state"] != "active":
+    if daemon.read_unit_state() != "active":
         return {"can_write": False}
     results = daemon.query("cmap", "stats", "addresses", "quorum", timeout=QUERY_S)
     text = files.read_text(files.path(files.LOCAL_CONF))
@@ -129,7 +129,7 @@ def renew_note(node: Node) -> bool:
 
     The node's facts may be older than the stop, so systemd is asked whether Corosync still runs.
     """
-    if is_noted() and node.quorate and node.writable and daemon.read_unit_state()["state"] == "active":
+    if is_noted() and node.quorate and node.writable and daemon.read_unit_state() == "active":
         forget()
     return is_noted()
 

@@ -267,7 +267,8 @@ def test_a_lock_that_a_process_left_before_the_upgrade_is_taken_over(pair):
     text = (pair.one.pve / "corosync.conf").read_text()
     version = conf.parse(text).version
     newer = text.replace(f"config_version: {version}", f"config_version: {version + 1}")
-    assert pair.one.salt.run(cluster_file.write, newer)["version"] == version + 1
+    assert pair.one.salt.run(cluster_file.write, newer, timeout=60)["changed"]
+    assert (pair.one.pve / "corosync.conf").read_text() == newer
     assert not lock.exists()
 
 

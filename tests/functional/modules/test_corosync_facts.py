@@ -372,7 +372,7 @@ def test_single_questions(node):
     assert node.salt["corosync.runtime"]()["cluster_name"] == "prod"
     assert node.salt["corosync.links"]()["pve2"][0]["connected"] is True
     assert node.salt["corosync.quorum"]()["ring_id"] == "1.1e"
-    assert node.salt["corosync.unit"]() == {"state": "active", "result": "success", "exit_status": 0}
+    assert node.salt["corosync.unit"]() == {"state": "active"}
     node.daemon(running=False)
     assert node.salt["corosync.running_version"]() is None
     assert node.salt["corosync.runtime"]() is None

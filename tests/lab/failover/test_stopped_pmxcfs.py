@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 def test_pve_cluster_starts_after_a_stop_during_the_wait_for_a_lock(lab):
     text = lab.read("pve1", "/etc/pve/corosync.conf")
     newer = re.sub(r"config_version: \d+", "config_version: 999", text)
-    program = "import sys; from pve_corosync.node import cluster_file; cluster_file.write(sys.argv[1])"
+    program = "import sys; from pve_corosync.node import cluster_file; cluster_file.write(sys.argv[1], 60)"
     write = ["env", "PYTHONPATH=/var/cache/salt/minion/extmods/utils", "python3", "-Bc", program, newer]
 
     def is_waiting():
