@@ -194,7 +194,7 @@ def update(force: Flag | None = None, reload: Flag = True) -> dict:
         raise CommandExecutionError(f"{why}; pvecm updatecerts would wait for it for 80 s")
     backup = replaced = _restore_earlier(before) if force else None
     if not replaced:
-        backup = node_certificate.update(force).backup
+        backup = node_certificate.update(force)["backup"]
     elif certificates.needs_host_key(before, before["node"]):
         node_certificate.update(force=False)
     if reload:

@@ -78,7 +78,11 @@ def start_bursts(name: str, networks: Iterable[dict[str, str]]) -> Callable[[], 
 
 
 def _measure_path(source: str, peer: str) -> Burst | None:
-    with contextlib.suppress(OSError), contextlib.closing(Echo(source, peer)) as echo:
+    is_ipv4 = ip.family(source) == "ipv4"
+    family = socket.AF_INET if is_ipv4 else socket.AF_INET6
+    protocol = socket.IPPROTO_ICMP if is_ipv4 else socket.IPPROTO_ICMPV6
+    with contextlib.suppress(OSError), socket.socket(family, socket.SOCK_RAW, protocol) as sock:
+        echo = Echo(sock, source, peer)
         if echo.greet() and (result := measure(echo.send, read_route_mtu(source, peer))):
             return result | {"round_trip_ms": round(1000 * echo.fastest_s, 2)}
     # The peer did not reply, or the socket failed: no such source address, no route, or no permission.
@@ -123,31 +127,22 @@ def _count_recoveries(answered: list[bool]) -> int:
 
 
 class Echo:
-    """Echo requests from one address to another."""
+    """Echo requests from one address to another, over a raw ICMP socket."""
 
-    def __init__(self, source: str, peer: str) -> None:
+    def __init__(self, sock: socket.socket, source: str, peer: str) -> None:
+        self.sock = sock
         self.is_ipv4 = ip.family(source) == "ipv4"
         self.identifier = os.urandom(2)
         self.sent = 0
         self.answered: set[int] = set()
         self.sent_at: dict[int, float] = {}
         self.fastest_s = FIRST_ANSWER_S
-        family = socket.AF_INET if self.is_ipv4 else socket.AF_INET6
-        protocol = socket.IPPROTO_ICMP if self.is_ipv4 else socket.IPPROTO_ICMPV6
-        self.sock = socket.socket(family, socket.SOCK_RAW, protocol)
-        try:
-            self.sock.setblocking(False)
-            # Let the kernel timestamp the replies, because a busy node reads them late.
-            self.sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)
-            self.sock.bind((source, 0))
-            self.sock.connect((peer, 0))
-        except OSError:
-            self.sock.close()
-            raise
-        enlarge_buffer(self.sock)
-
-    def close(self) -> None:
-        self.sock.close()
+        sock.setblocking(False)
+        # Let the kernel timestamp the replies, because a busy node reads them late.
+        sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)
+        sock.bind((source, 0))
+        sock.connect((peer, 0))
+        enlarge_buffer(sock)
 
     def greet(self) -> bool:
         """Return whether the peer answers at all.

@@ -12,7 +12,6 @@ import contextlib
 import logging
 import ssl
 import time
-from dataclasses import dataclass
 
 from pve_corosync.node import cluster_file, etc_pve_client, files, subprocesses
 
@@ -30,19 +29,6 @@ RESTORE_TIMEOUT_S = 30.0
 #: ``pvecm updatecerts`` has failed in an outage. Restoring the old certificate needs a write. The
 #: cluster-wide lock, which this node holds meanwhile, stays valid for that long.
 OUTAGE_WAIT_S = 90.0
-
-
-@dataclass(frozen=True)
-class CertificateUpdate:
-    """The result of a successful ``pvecm updatecerts``.
-
-    ``before`` and ``after`` have the node's certificate and SSH host keys as ``{path in /etc/pve: text}``.
-    """
-
-    before: dict[str, str | None]
-    after: dict[str, str | None]
-    seconds: float
-    backup: str | None
 
 
 def get_name() -> str:
@@ -67,8 +53,10 @@ def is_damaged() -> bool:
     return text is not None and not is_loadable(text)
 
 
-def update(force: bool) -> CertificateUpdate:
+def update(force: bool) -> dict:
     """Run ``pvecm updatecerts`` while no other node does, with a backup of the certificate.
+
+    See ``pvecm.updatecerts`` for the result.
 
     :raises files.Failed: the tool failed, or left a file missing or damaged. The old certificate has then
         been restored, if there was a readable one and the error message does not say otherwise.
@@ -96,7 +84,8 @@ def update(force: bool) -> CertificateUpdate:
             if not old or not is_loadable(old):
                 raise
             raise files.Failed(f"{exc}; {_restore_certificate(old, backup)}") from exc
-    return CertificateUpdate(before, after, seconds, backup)
+    changed = [path for path in after if after[path] != before[path]]
+    return {"seconds": seconds, "present": dict.fromkeys(after, True), "changed": changed, "backup": backup}
 
 
 def replace(current: str | None, text: str) -> None:

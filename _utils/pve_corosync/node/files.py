@@ -117,6 +117,14 @@ def read_sockets(table: str) -> str:
     return data[: data.rfind(b"\n") + 1].decode("latin-1")
 
 
+def list_folder(name: str) -> list[str]:
+    """Return the entries of a folder of the node; none if it cannot be listed."""
+    try:
+        return os.listdir(path(name))
+    except OSError:
+        return []
+
+
 def boot_id() -> str:
     """Return which boot of this machine it is; the kernel makes a new id at each."""
     return read_text(path("/proc/sys/kernel/random/boot_id")).strip()

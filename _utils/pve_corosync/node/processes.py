@@ -60,7 +60,7 @@ class Process:
     def list_open_files(self) -> list[str]:
         """Return the paths of its open files; a socket is ``socket:[INODE]``."""
         paths = []
-        for descriptor in _list_folder(f"/proc/{self.pid}/fd"):
+        for descriptor in files.list_folder(f"/proc/{self.pid}/fd"):
             with contextlib.suppress(OSError):
                 paths.append(os.readlink(files.path(f"/proc/{self.pid}/fd/{descriptor}")))
         return paths
@@ -125,7 +125,7 @@ def find_process(pid: int) -> Process | None:
 
 
 def list_pids() -> list[int]:
-    return [int(name) for name in _list_folder("/proc") if name.isdigit()]
+    return [int(name) for name in files.list_folder("/proc") if name.isdigit()]
 
 
 def describe_survivors(killed: Iterable[Process]) -> str:
@@ -139,10 +139,3 @@ def _read(pid: int, name: str) -> str:
         return files.read_text(files.path(f"/proc/{pid}/{name}"))
     except OSError:
         return ""
-
-
-def _list_folder(name: str) -> list[str]:
-    try:
-        return os.listdir(files.path(name))
-    except OSError:
-        return []

@@ -5,7 +5,6 @@ A file that cannot be read gives None or an empty result, and no error.
 
 from __future__ import annotations
 
-import os
 import re
 
 from pve_corosync.node import files
@@ -26,10 +25,7 @@ _BACKUP_NAME = re.compile(r"config-([0-9]{1,12})\.sql\.gz")
 
 def read_join_time() -> int | None:
     """Return when this node last joined a cluster, in seconds since the epoch."""
-    try:
-        names = os.listdir(files.path(JOIN_BACKUPS))
-    except OSError:
-        return None
+    names = files.list_folder(JOIN_BACKUPS)
     return max((int(match[1]) for match in map(_BACKUP_NAME.fullmatch, names) if match), default=None)
 
 

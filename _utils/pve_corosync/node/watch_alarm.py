@@ -12,7 +12,6 @@ from __future__ import annotations
 import os
 import sys
 import time
-from dataclasses import dataclass
 
 if __name__ == "__main__":
     # Python runs isolated (-I), with only the standard library on its path. Add the package's parent folder.
@@ -29,17 +28,6 @@ REPEAT_S = 86400
 #: the schema of ``watch_timer.RECORD``: when the last alarm was raised, and the id of the node that had to
 #: send the mail.
 _SCHEMA = {"time! sender!": number}
-
-
-@dataclass(frozen=True)
-class Membership:
-    """The node id of this node, and the ids of all members of its Corosync membership."""
-
-    own: int
-    members: list[int]
-
-    def choose_sender(self) -> int:
-        return min({*self.members}.difference(watch_timer.list_members_without_mail()) or self.members)
 
 
 def mail_if_due(limit_s: float, package: str = "") -> None:
@@ -65,13 +53,13 @@ def mail_if_due(limit_s: float, package: str = "") -> None:
 
 
 def _raise_alarm(silence: float, lacks_code: bool) -> None:
-    seen = _query_membership()
-    sender = seen.choose_sender()
+    own, members = _query_membership()
+    sender = _choose_sender(members)
     path = files.path(watch_timer.RECORD)
     # Note the alarm's time before sending, so that a failed write prevents the mail. Otherwise a node with a
     # full disk could not remember that it has mailed, and would mail at every call.
     files.write_json(path, {"time": time.time(), "sender": sender})
-    if sender == seen.own:
+    if sender == own:
         try:
             _send("mail/unchecked", silence, "no-code" if lacks_code else "next")
         except files.Failed:
@@ -84,18 +72,22 @@ def _end_alarm(last_sender: int) -> None:
 
     The node that sent the alarm is preferred, because a node that has joined since has no record of it.
     """
-    seen = _query_membership()
-    sender = last_sender if last_sender in seen.members else seen.choose_sender()
-    if sender == seen.own:
+    own, members = _query_membership()
+    sender = last_sender if last_sender in members else _choose_sender(members)
+    if sender == own:
         _send("mail/checked")
     files.remove(files.path(watch_timer.RECORD))
 
 
-def _query_membership() -> Membership:
-    """Return the current membership. If Corosync does not answer, this node counts as the only member."""
+def _query_membership() -> tuple[int, list[int]]:
+    """Return this node's id and those of all members. If Corosync does not answer, it is the only one."""
     quorum = daemon.parse_output(corosync.quorum, daemon.query("quorum")["quorum"]) or {}
     own = quorum.get("nodeid", 0)
-    return Membership(own, [own, *quorum.get("members", ())])
+    return own, [own, *quorum.get("members", ())]
+
+
+def _choose_sender(members: list[int]) -> int:
+    return min({*members}.difference(watch_timer.list_members_without_mail()) or members)
 
 
 def _send(key: str, silence: float = 0, remedy: str = "next") -> None:
