@@ -29,7 +29,7 @@ from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.cluster.step_outcome import StepError, StepResult, decode_result, encode_results, is_success
 from pve_corosync.findings import found
 from pve_corosync.masterless import local_step, node_request, node_run
-from pve_corosync.node import etc_pve_client, peers, ping, runs, subprocesses, syslog, systemd_timer
+from pve_corosync.node import daemon, etc_pve_client, peers, ping, runs, subprocesses, systemd_timer
 from pve_corosync.plan.plan import Step
 from pve_corosync.render.wrapping import wrap_text
 from pve_corosync.verification import step_effects
@@ -220,7 +220,7 @@ class LocalBackend(base.BaseBackend):
         begun = time.time()
         result = subprocesses.run(["systemctl", "start", "corosync.service"], timeout=START_TIMEOUT)
         if result.rc:
-            return f"systemctl start corosync: {result.complaint}{syslog.describe_start_failure(begun)}"
+            return f"systemctl start corosync: {result.complaint}{daemon.describe_start_failure(begun)}"
         systemd_timer.start_qdevice()
         return ""
 

@@ -1,4 +1,4 @@
-"""The local Corosync daemon: status queries, reload, and validation of a configuration."""
+"""The local Corosync daemon: status queries, logged errors, reload, and validation of a configuration."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from pve_corosync.api.settings import FACTS_S
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.networks import external_servers
 from pve_corosync.node import etc_pve, etc_pve_client, files, hung_requests, subprocesses
+from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, system
 
 #: timeout for all queries together; a healthy node answers each in milliseconds. It must be well below the
@@ -26,6 +27,9 @@ RELOAD_TIMEOUT = 30.0
 RETRY_PAUSE_S = 0.1
 #: the minimum timeout, in seconds, of one attempt to reload Corosync.
 MIN_ATTEMPT_S = 0.5
+#: how many of the last journal lines are examined. ``--lines`` cannot select them: combined with ``--since``,
+#: it returns the first lines in journalctl 252.
+LAST_LINES = 200
 _OTHER_FILES = (*external_servers.PVE_FILES, node_facts.CLUSTER_FW, node_facts.VMLIST)
 #: ``{row of the facts: its file in /etc/pve}``, which the query ``pve`` reads.
 PVE_FILES = node_facts.PVE_FILES | {name: name for name in _OTHER_FILES}
@@ -136,3 +140,16 @@ def reload(timeout: float = RELOAD_TIMEOUT) -> dict:
         if not status["later"] or time.monotonic() + RETRY_PAUSE_S >= end:
             return status
         time.sleep(RETRY_PAUSE_S)
+
+
+def read_errors(since: float) -> list[str]:
+    """Return Corosync's last error lines in the journal after ``since``, in seconds since the epoch."""
+    argv = ["journalctl", "-t", "corosync", f"--since=@{int(since)}", "-o", "cat", "--no-pager"]
+    result = subprocesses.run(argv, timeout=5.0)
+    return corosync.list_log_errors(split_lines(result.out)[-LAST_LINES:])
+
+
+def describe_start_failure(since: float) -> str:
+    """Return Corosync's reason for a failed start, as "; Corosync: REASON", or "" if it logged none."""
+    reason = corosync.find_exit_reason(read_errors(since))
+    return f"; Corosync: {reason}" if reason else ""

@@ -14,6 +14,7 @@ from typing import Any
 from pve_corosync import addresses as ip
 from pve_corosync import conf
 from pve_corosync.cluster import facts as node_facts
+from pve_corosync.cluster import ha_undo
 from pve_corosync.cluster.facts import CLUSTER_FW, VMLIST
 from pve_corosync.cluster.ha import MANAGER_GRACE
 from pve_corosync.cluster.networks import external_servers, flapping
@@ -34,10 +35,10 @@ from pve_corosync.node import (
     mail,
     moved_disks,
     partial_volumes,
-    pong_sample,
     processes,
     replica_guard,
     runs,
+    sampler,
     sent_files,
     step_back,
     storages,
@@ -45,7 +46,6 @@ from pve_corosync.node import (
     subprocesses,
     systemd_timer,
     transfers,
-    undo_notes,
     watch_timer,
 )
 from pve_corosync.tools import (
@@ -110,7 +110,7 @@ def gather_facts(
     report["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
     report["refused"] = _find_refusal(node)
     report["disk_folder"], report["disk"] = files.find_unwritable(map(files.path, files.WRITTEN))
-    if undo_notes.drop_fulfilled_ha_note(node):
+    if _drop_fulfilled_ha_note(node):
         report["undo"] = None
     if node.quorate and not quick:
         ceph.drop_removed_flags()
@@ -126,7 +126,7 @@ def gather_facts(
         report["pauses"] = pause_record.parse_log(logged, time.time())
     if node.quorate and node.ha.get("late_manager"):
         report["ha"]["lacks_manager"] = _lacks_manager(node)
-    pong_sample.mark_counting(node, read_at)
+    sampler.mark_counting(node, read_at)
     if (silence := watch_timer.measure_silence()) is not None:
         report["unchecked_s"] = round(silence)
     report |= _gather_exceptions(node)
@@ -186,6 +186,26 @@ def _gather_exceptions(node: Node) -> dict[str, Any]:
         "lacks_qdevice": node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)),
     }
     return {key: value for key, value in facts.items() if value}
+
+
+def _drop_fulfilled_ha_note(node: Node) -> bool:
+    """Remove the record that HA must be turned back on, if HA is on again. Return whether it was removed.
+
+    :param node: This node, with its current facts.
+    """
+    if not ha_undo.may_be_fulfilled(node):
+        return False
+    units = {ha_undo.UNITS.get(entry["function"]) for entry in node.undo["undo"]}
+    queries = {unit: ["systemctl", "is-active", "--quiet", unit] for unit in units if unit}
+    active = [unit for unit, result in subprocesses.run_all(queries, timeout=1.0).items() if result.rc == 0]
+    # Ignore a failure to remove the note that HA must be turned back on, because a read-only disk must not
+    # keep the node from reporting facts.
+    with contextlib.suppress(OSError):
+        # Remove the note that HA must be turned back on only if it is still the one in the node's facts. A
+        # run may have turned HA off again, and written a new note since.
+        is_same = (files.read_json(files.path(runs.UNDO)) or {}).get("since") == node.undo["since"]
+        return is_same and ha_undo.is_undo_fulfilled(node, active) and files.remove(files.path(runs.UNDO))
+    return False
 
 
 def _add_open_vswitch(report: dict[str, Any], ip_text: str) -> None:

@@ -1,4 +1,4 @@
-"""Sampling Corosync's link statistics, for the write guard, for steps and for test writes.
+"""Sampling Corosync's link statistics, for the write guard, steps, test writes and the facts.
 
 ``cluster/networks/samples.py`` evaluates the samples.
 """
@@ -10,9 +10,11 @@ import contextvars
 import threading
 import time
 from collections.abc import Iterator, Mapping
+from typing import Any
 
 from pve_corosync.cluster.networks.samples import Sample
 from pve_corosync.cluster.node import Node
+from pve_corosync.corosync_timers import is_answering
 from pve_corosync.node import burst, daemon
 from pve_corosync.tools import corosync, pause_record
 
@@ -21,6 +23,9 @@ from pve_corosync.tools import corosync, pause_record
 PAUSE_S = 0.6
 #: the default number of seconds that a sample waits for Corosync to answer.
 TIMEOUT_S = 1.0
+#: seconds between the two readings of a link's ping and pong totals: three ticks of the timer that sends
+#: knet's pings (200 ms each), and a margin.
+PONG_SAMPLE_S = 0.7
 
 
 def take_sample(timeout: float = TIMEOUT_S) -> Sample:
@@ -60,3 +65,30 @@ def sampling() -> Iterator[list[Sample]]:
         yield samples
     finally:
         has_ended.set()
+
+
+def mark_counting(node: Node, read_at: float) -> None:
+    """Set ``counting`` in the facts of each disconnected link that has a high pong count.
+
+    A high ``knet_pong_count`` keeps a repaired link disconnected until that many pings were answered, so the
+    link still looks dead. ``counting`` is True if the link answers its pings, and so is collecting these
+    pongs. If no link with a high pong count is disconnected, the function returns at once.
+
+    knet does not report its progress towards that count, so two readings of its ping and pong totals are
+    compared.
+
+    :param read_at: When the node's links were read, on the monotonic clock.
+    """
+    waiting: list[tuple[str, int, dict[str, Any]]] = [
+        (peer, number, row)
+        for peer, rows in node.measured.items()
+        for number, row in rows.items()
+        if number in node.slow_links and not row["connected"]
+    ]
+    if not waiting:
+        return
+    time.sleep(max(0.0, read_at + PONG_SAMPLE_S - time.monotonic()))
+    later = take_sample().node.measured
+    for peer, number, row in waiting:
+        if number in later.get(peer, {}):
+            row["counting"] = is_answering(row, later[peer][number])

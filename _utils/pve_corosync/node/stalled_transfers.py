@@ -38,7 +38,7 @@ from pve_corosync.node import (
     tasks,
     transfers,
 )
-from pve_corosync.node.processes import Process, ProcessTable
+from pve_corosync.node.processes import Process, ProcessTable, list_pids
 from pve_corosync.node.transfer_peers import TransferPeer, find_address, find_member, find_owner
 from pve_corosync.tools import connections, datacenter
 from pve_corosync.tools.connections import Connection
@@ -86,6 +86,30 @@ class _Sample:
         return {**self.transfer, "peer": peer, "address": self.address, "seconds": seconds, "cause": cause}
 
 
+class ImportScan:
+    """The beacon's repeated search for an import that receives no data. A hit only prompts the watch.
+
+    It remembers the processes that are not imports. On an idle node, each search therefore costs little more
+    than a listing of ``/proc``.
+    """
+
+    def __init__(self) -> None:
+        self._listed: set[int] = set()
+        #: the pids that later searches skip, because two searches found them not to be imports. One search is
+        #: not enough: a new process may still be the shell that is about to execute the import.
+        self._others: set[int] = set()
+
+    def has_silent_import(self) -> bool:
+        """Return whether any import has received no data for ``STALL_S`` seconds. No node is asked."""
+        pids = set(list_pids())
+        imports = {process.pid for process in transfers.find_imports(ProcessTable(pids - self._others))}
+        self._others = (pids & self._listed) - imports
+        self._listed = pids
+        # A QEMU with much memory takes long to start, so it may begin to listen after two searches.
+        samples = _take_samples(transfers.find_imports) if imports or transfers.list_listeners() else {}
+        return any(sample.silent_s >= STALL_S for sample in samples.values())
+
+
 def list_stalls() -> list[Stall]:
     """Return this node's transfers that hang.
 
@@ -108,11 +132,6 @@ def list_migrations() -> list[Migration]:
 
 def find_stalls(find: Finder) -> dict[Process, Stall]:
     return _examine_samples(_take_samples(find), find)
-
-
-def has_silent_import() -> bool:
-    """Return whether any import has received no data for ``STALL_S`` seconds. No other node is asked."""
-    return any(sample.silent_s >= STALL_S for sample in _take_samples(transfers.find_imports).values())
 
 
 def end_orphans(test: bool = False) -> tuple[list[Stall], list[Stall]]:

@@ -24,7 +24,6 @@ from pve_corosync.node import (
     runs,
     sent_files,
     subprocesses,
-    syslog,
     systemd_timer,
     write_guard,
 )
@@ -157,7 +156,7 @@ class StepExecutor:
         if result["ok"] and self.step["act"] in ("cluster", "publish"):
             sent_files.clear()
         if not result["ok"]:
-            result["log"] = syslog.read_errors(result["started"])
+            result["log"] = daemon.read_errors(result["started"])
             log.error("step %(number)s of %(txn)s (%(act)s): %(error)s", result)
         try:
             runs.keep_outcome(result["txn"], result["number"], result["phase"], result)
@@ -251,7 +250,7 @@ class StepExecutor:
             if result.late:
                 reason = f"did not end within {limit:.0f} s, and goes on: see journalctl -u corosync"
             else:
-                reason = result.complaint + syslog.describe_start_failure(self.outcome["started"])
+                reason = result.complaint + daemon.describe_start_failure(self.outcome["started"])
             raise files.Failed(f"systemctl restart corosync: {reason}")
         systemd_timer.start_qdevice()
         self.end = max(self.end, time.monotonic() + 1.0)

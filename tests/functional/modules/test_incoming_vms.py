@@ -19,7 +19,7 @@ from pve_corosync.node import (
     stalled_transfers,
     transfers,
 )
-from pve_corosync.node.import_scan import ImportScan
+from pve_corosync.node.stalled_transfers import ImportScan
 from pve_corosync.texts import MAX_FILE
 from salt.exceptions import CommandExecutionError
 

@@ -15,7 +15,7 @@ from pve_corosync.node import (
     stalled_transfers,
     transfers,
 )
-from pve_corosync.node.import_scan import ImportScan
+from pve_corosync.node.stalled_transfers import ImportScan
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes._pve_world import until

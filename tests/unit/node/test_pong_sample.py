@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import daemon, pong_sample, subprocesses
+from pve_corosync.node import daemon, sampler, subprocesses
 
 SLOW = {"knet_ping_interval": 200, "knet_ping_timeout": 500, "knet_pong_count": 100}
 CMAP = "nodelist.node.1.name (str) = pve2\nnodelist.node.1.nodeid (u32) = 2\n"
@@ -26,5 +26,5 @@ def test_only_a_disconnected_slow_link_is_sampled(monkeypatch, options, connecte
         "runtime": {"nodeid": 1, "nodes": nodes, "interfaces": {0: options}},
         "links": {"pve2": {0: {"connected": connected, "pings": 70, "pongs": 50}}},
     }
-    pong_sample.mark_counting(Node("pve1", facts), read_at=0)
+    sampler.mark_counting(Node("pve1", facts), read_at=0)
     assert Node("pve1", facts).is_counting("pve2", 0) is counting
