@@ -21,7 +21,7 @@ from pve_corosync.api.arguments import Data, Name, Names, one_of
 from pve_corosync.api.public_function import internal
 from pve_corosync.cluster import guest_inventory, ha, ha_services
 from pve_corosync.cluster.disk_survey import GuestSurvey
-from pve_corosync.node import files, guest_tasks, storages
+from pve_corosync.node import files, storages, tasks
 from pve_corosync.node.moved_disks import compare_disks, list_suspects
 from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import guests as guest_files
@@ -118,18 +118,18 @@ def interrupted() -> dict:
     configs = _read_own_configs()
     texts = {vmid: text for (_node, _folder, vmid), text in configs.items()}
     programs = {vmid: guest_files.PROGRAMS[folder] for _node, folder, vmid in configs}
-    unstarted = guest_tasks.list_missed_starts(texts)
+    unstarted = tasks.list_missed_starts(texts)
     if unstarted:
         resources = __salt__["pmxcfs.files"](ha_services.RESOURCES)[ha_services.RESOURCES]
         of_ha = {name.partition(":")[2] for name in ha.resources(resources or "")}
         stopped = {vmid for vmid, row in list_().items() if not row["runs"]} - of_ha
         unstarted = [vmid for vmid in unstarted if vmid in stopped]
-    locks = guest_tasks.find_stale_locks(texts)
+    locks = tasks.find_stale_locks(texts)
     if locks:
         # Read the locked guests' configurations again. A task may have removed its lock and ended since the
         # first read, and that lock would wrongly count as stale.
         texts = {vmid: text for (_node, _folder, vmid), text in _read_own_configs().items() if vmid in locks}
-        locks = guest_tasks.find_stale_locks(texts)
+        locks = tasks.find_stale_locks(texts)
     locked = {vmid: programs[vmid] for vmid, lock in locks.items() if lock == "migrate"}
     stale = {
         vmid: {"lock": lock, "program": programs[vmid]} for vmid, lock in locks.items() if vmid not in locked

@@ -22,7 +22,6 @@ from pve_corosync.node import files
 from pve_corosync.tools.file_digests import compute_digests
 
 CONFIG_DB = "/var/lib/pve-cluster/config.db"
-AUTHKEY = "/etc/corosync/authkey"
 HALVES = f"{files.STATE_DIR}/halves"
 HALVES_KEPT = 10
 #: seconds to wait for pmxcfs's own lock.
@@ -115,7 +114,7 @@ def _rows(path: str) -> list[tuple]:
 
 def _index(rows: list[tuple]) -> dict:
     version, mtime = next(((row[2], row[3]) for row in rows if row[0] == 0), (0, 0))
-    digests = compute_digests(_contents(rows), files.read(files.path(AUTHKEY)) or os.urandom(32))
+    digests = compute_digests(_contents(rows), files.read(files.path(files.AUTHKEY)) or os.urandom(32))
     return {"version": version, "mtime": mtime, "files": digests}
 
 

@@ -60,7 +60,6 @@ from pve_corosync.tools import (
     system,
 )
 
-AUTHKEY = "/etc/corosync/authkey"
 #: exists as long as a client holds the HA watchdog open (pve-ha-manager, watchdog-mux.c).
 WATCHDOG = "/run/watchdog-mux.active"
 #: so many nodes of a partition, those with the lowest IDs, report the digests of its files: up to a megabyte.
@@ -172,7 +171,7 @@ def _gather_exceptions(node: Node) -> dict[str, Any]:
         "low_disks": free_space.list_low_disks(map(files.path, (*files.WRITTEN, database.CONFIG_DB))),
         "quit_on_old_file": node.is_stopped and boot.has_quit_on_old_file(),
         "stepped_back": step_back.renew_note(node),
-        "has_newer_key": node.runs and boot.has_changed_since_start(AUTHKEY),
+        "has_newer_key": node.runs and boot.has_changed_since_start(files.AUTHKEY),
         "lacks_watch_timer": not files.changed(files.path(watch_timer.TIMER_FILE)),
         "lacks_sendmail": not mail.has_sendmail(),
         "rolls_back": runs.is_locked(runs.GOING_BACK),
@@ -376,7 +375,7 @@ def _read_file_row(name: str) -> node_facts.Row:
 def _read_key_rows() -> dict[str, node_facts.Row]:
     """Return the rows for the authkey's digest, mode and owner. The key itself never leaves the node."""
     try:
-        stat = os.stat(path := files.path(AUTHKEY))
+        stat = os.stat(path := files.path(files.AUTHKEY))
         digest = files.sha256(files.read(path) or b"")
     except FileNotFoundError:
         return {}

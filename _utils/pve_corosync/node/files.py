@@ -35,6 +35,7 @@ from pve_corosync.texts import MAX_FILE, TOO_LARGE
 STATE_DIR = "/var/lib/pve-corosync"
 RUN_DIR = "/run/pve-corosync"
 LOCAL_CONF = "/etc/corosync/corosync.conf"
+AUTHKEY = "/etc/corosync/authkey"
 BACKUPS = f"{STATE_DIR}/backups"
 #: the names of the backups of the local file and of the cluster file.
 LOCAL_COPIES = "corosync.conf.local"

@@ -155,7 +155,10 @@ class Guard:
         if self.rule.has_failed:
             self.record.setdefault("failed", time.time())
             for act in (self._renew_block, self._save_record, self._roll_back_if_due):
-                _attempt(act)
+                try:
+                    act()
+                except (OSError, files.Failed) as exc:  # a node that lacks nft must still roll back
+                    log.error("%s", files.why(exc))
         return not self.rule.is_over(time.monotonic() - self.began)
 
     def end(self) -> None:
@@ -229,14 +232,6 @@ def _succeeds(send: Callable[..., object], *args: object) -> bool:
         send(*args, write_guard.LIFETIME_S)
         return True
     return False
-
-
-def _attempt(act: Callable[[], None]) -> None:
-    """Call a function, and only log its error. A node that lacks nft must still be able to roll back."""
-    try:
-        act()
-    except (OSError, files.Failed) as exc:
-        log.error("%s", files.why(exc))
 
 
 if __name__ == "__main__":

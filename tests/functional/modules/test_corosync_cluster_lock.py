@@ -57,7 +57,7 @@ def test_a_refused_lock_is_waited_for_only_while_pmxcfs_is_busy(node, monkeypatc
     monkeypatch.setattr(files, "root", lambda: str(node.root))
     monkeypatch.setattr(etc_pve_client, "ask", refuse_once)
     outcome = contextlib.nullcontext() if is_waited_for else pytest.raises(etc_pve_client.NoAnswer)
-    with outcome, etc_pve_client.Lock({"node": "pve1"}):
+    with outcome, etc_pve_client.Lock({"node": "pve1"}, 300):
         assert (node.pve / LOCK).exists()
 
 
