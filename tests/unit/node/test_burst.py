@@ -44,7 +44,7 @@ def test_both_ends_together_find_the_loss(share):
 
 def test_a_rare_loss_is_stable():
     for seed in range(0, 200, 2):
-        assert not Quality(estimate_loss(measure(lose(0.01, seed + end)) for end in (0, 1))).is_unstable
+        assert not Quality(estimate_loss([measure(lose(0.01, seed + end)) for end in (0, 1)])).is_unstable
 
 
 @pytest.mark.parametrize("mtu, limit, largest", [(1500, 1000, 1000), (9000, 1500, 1500), (1500, 300, 100)])
