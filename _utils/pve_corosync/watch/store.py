@@ -157,8 +157,9 @@ class WatchStore:
 
     def queue_mail(self, mail: Mail) -> None:
         now = time.time()
+        name = f"{now:.3f}-{time.monotonic_ns()}.json"  # two mails of one millisecond need two files
         try:
-            files.write_json(os.path.join(self._path(MAILS), f"{now:.3f}.json"), {**mail, "time": now})
+            files.write_json(os.path.join(self._path(MAILS), name), {**mail, "time": now})
         except OSError as exc:  # a mail that cannot be queued must not abort the watch's check
             log.warning("the mail %r is lost: %s", mail["subject"], exc)
 
@@ -185,8 +186,8 @@ class WatchStore:
     def has_mail_since(self, since: float) -> bool:
         """Return whether the queue has a mail that was queued at this time or later.
 
-        The name of each mail's file is the time at which it was queued. The result is False while another
-        process holds the queue's lock.
+        The name of each mail's file begins with the time at which it was queued. The result is False while
+        another process holds the queue's lock.
         """
         with self.open_mail_queue() as queue:
             return any(os.path.basename(path) >= f"{since:.3f}" for path in queue)
