@@ -310,7 +310,7 @@ class _Choice:
             return False
         if self._list_restored(layout):
             return False
-        return layout.primary not in self.suspect and all(_is_abandoned(layout, row) for row in self.pinned)
+        return layout.primary not in self.suspect and all(row.is_left_by(layout) for row in self.pinned)
 
     def _list_restored(self, layout: Layout) -> set[str]:
         """Return the networks that are down, and to which a layout would return migration or replication.
@@ -331,7 +331,7 @@ class _Choice:
         if layout.primary in self.suspect or self._list_restored(layout):
             return False
         has_names = any(usage.names for name, usage in self.usage.items() if name in self.down)
-        return has_names or any(_is_abandoned(layout, row) for row in self.pinned)
+        return has_names or any(row.is_left_by(layout) for row in self.pinned)
 
     def _is_in_vain(self, layout: Layout) -> bool:
         """Return whether a layout relies on a new link over a routed network on which SSH did not answer.
@@ -345,7 +345,7 @@ class _Choice:
         if self.diagnosis.is_split() or not self.diagnosis.quorate:
             silent = silent & (self.down | self.networks.filtered)
         new = [self.usage[link.network] for link in layout.links.values() if link.network in silent]
-        return any(self._is_new(usage) and not _is_abandoned(layout, usage) for usage in new)
+        return any(self._is_new(usage) and not usage.is_left_by(layout) for usage in new)
 
     def _is_new(self, usage: Usage) -> bool:
         """Return whether a link on a network would be new to some node.
@@ -374,7 +374,7 @@ class _Choice:
             if usage.names:
                 is_moved = layout.primary != name
             else:
-                is_moved = _has_data_traffic(usage) and _is_abandoned(layout, usage)
+                is_moved = _has_data_traffic(usage) and usage.is_left_by(layout)
             if is_moved:
                 return True
         if any(usage.links for name, usage in self.usage.items() if name in self.down):
@@ -483,7 +483,3 @@ def _rank_failover(failover: Failover) -> tuple:
 
 def _has_data_traffic(usage: Usage) -> bool:
     return usage.migration or usage.replication
-
-
-def _is_abandoned(layout: Layout, usage: Usage) -> bool:
-    return not set(layout.abandoned_addresses).isdisjoint(usage.addresses.values())

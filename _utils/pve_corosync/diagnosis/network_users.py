@@ -74,11 +74,10 @@ def describe_left_behind(cluster: Cluster) -> list[str]:
 
     :param cluster: The cluster, viewed against that layout.
     """
-    abandoned = set(cluster.layout.abandoned_addresses)
     return [
         format_message("users-stay", network=name, users=list_fixed_users(usage))
         for name, usage in find_usage(cluster).items()
-        if usage.has_fixed_users and abandoned.intersection(usage.addresses.values())
+        if usage.has_fixed_users and usage.is_left_by(cluster.layout)
     ]
 
 

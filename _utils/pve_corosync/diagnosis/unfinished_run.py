@@ -148,8 +148,7 @@ def _is_completed(diagnosis: Diagnosis, run: PastRun) -> bool:
         return False
     if any(node.guard for node in nodes) or not any(node.exit for node in nodes):
         return False
-    in_use = [usage for usage in diagnosis.networks.usage.values() if usage.has_movable_users]
-    if any(address in layout.abandoned_addresses for usage in in_use for address in usage.addresses.values()):
+    if any(row.has_movable_users and row.is_left_by(layout) for row in diagnosis.networks.usage.values()):
         return False  # names, migration or replication are still on a network that the layout leaves
     cluster = diagnosis.observed.toward(planner.aimed(diagnosis.topology.cluster).layout, diagnosis.skip)
     items = check_layout(cluster, full=True)[0]
