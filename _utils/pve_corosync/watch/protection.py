@@ -8,16 +8,17 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 
+from pve_corosync import commands
 from pve_corosync.cluster import ha
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import reach, traffic
-from pve_corosync.corosync_timers import ping_timeout
+from pve_corosync.corosync_timers import compute_return_s, ping_timeout
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
+from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.report import Protection, Report
 from pve_corosync.rules.votes import advise_faster_membership
-from pve_corosync.watch.timer_price import check_unattended_timers
 
 #: the usual seconds from the watch's decision to fail over to the reload of Corosync, for estimates.
 DECISION_S = 2
@@ -44,8 +45,39 @@ def add_protection(report: Report, config: ClusterConfig, observed: Cluster) -> 
     findings = [*report["findings"], *assessment.check_time()]
     if verdict["kind"] == "healthy":
         findings += assessment.recommend()
-        findings += check_unattended_timers(assessment.cluster, bool(config.watch and config.watch.failover))
+        findings += _check_unattended_timers(assessment.cluster, bool(config.watch and config.watch.failover))
     return report | {"protection": assessment.describe(), "findings": ordered(findings)}
+
+
+def _check_unattended_timers(cluster: Cluster, is_watched: bool) -> Iterator[Finding]:
+    """Yield a finding if a link has strict ping settings, and no watch is armed to remove them.
+
+    They must be removed when the link loses its fallback links. The advice is to arm the watch, unless the
+    master reaches the nodes over the network of a fallback link, and would be cut off then.
+
+    :param cluster: The cluster, seen from its active layout.
+    :param is_watched: Whether the pillar arms the watch.
+    """
+    layout = cluster.layout
+    slow = [
+        n for n in lossy_links.list_yielding(layout) if lossy_links.PONG_COUNT not in layout.links[n].options
+    ]
+    if not slow or is_watched:
+        return
+    number = max(slow, key=lambda n: len(lossy_links.list_fallbacks(layout, n)))
+    fallbacks = [layout.links[n].network for n in lossy_links.list_fallbacks(layout, number)]
+    usage = reach.view_networks(cluster).usage
+    cuts_master = any(usage[name].master for name in fallbacks)
+    yield found(
+        "timers-unattended",
+        "master" if cuts_master else "",
+        link=number,
+        network=layout.links[number].network,
+        fallbacks=fallbacks,
+        seconds=math.ceil(compute_return_s(lossy_links.TIMERS)),
+        cause="master" if cuts_master else "watch",
+        console=commands.Console().command("corosync.apply"),
+    )
 
 
 class _Assessment:

@@ -18,7 +18,7 @@ from pve_corosync.pillar.config import ClusterConfig, WatchPolicy
 from pve_corosync.report import Report, Verdict, WatchStatus
 from pve_corosync.texts import lasting
 from pve_corosync.watch import readiness, traits
-from pve_corosync.watch.headline import announce_watch
+from pve_corosync.watch.boot_grace import compute_grace
 from pve_corosync.watch.protection import add_protection
 from pve_corosync.watch.state import HOUR_S, State
 
@@ -27,6 +27,9 @@ from pve_corosync.watch.state import HOUR_S, State
 BEACON_TIMEOUT_S = 300
 #: seconds since the watch's last check, which should be hourly, after which ``watch-unchecked`` is reported.
 CHECK_TIMEOUT_S = HOUR_S + 2 * BEACON_TIMEOUT_S
+#: seconds past the time at which the watch should have confirmed a fault (``Suspicion.due``), after which
+#: status no longer announces the watch's failover.
+OVERDUE_S = 15
 
 
 def add_watch_status(
@@ -55,7 +58,7 @@ def add_watch_status(
         state = _renew_blocker(state, config, cluster, report["verdict"], skip, now)
     report |= {"watch": build_watch_status(policy, state, now, silence)}
     if config and report["watch"]["state"] == "armed":
-        report = announce_watch(report, config, state, cluster, now)
+        report = _announce_watch(report, config, state, cluster, now)
     if report["watch"]["last_check"] and report["verdict"]["kind"] == "away" and _is_counting(state):
         # Replace the saved text of the last check, because the wait until the failback that it names is
         # outdated. The verdict of status has the current wait.
@@ -87,6 +90,36 @@ def _renew_blocker(
         config, diagnosis, is_idle, lambda: verdict.get("next") or next_outage.build_report(diagnosis)
     )
     return readiness.extend_block(state, blocker, now) if blocker else replace(state, blocked=None)
+
+
+def _announce_watch(
+    report: Report, config: ClusterConfig, state: State, cluster: Cluster, now: float
+) -> Report:
+    """Return the status report of an armed watch, with a headline that says how long the watch still waits.
+
+    The failover command stays in the report, for an operator who does not want to wait. During the watch's
+    run, the headline says that nothing need be typed. Otherwise the report is unchanged.
+    """
+    verdict = report["verdict"]
+    if verdict["kind"] == "busy" and state.goal:
+        return _with_headline(report, format_message("watch/at-work", verdict=verdict["text"]))
+    if "failover" not in verdict:
+        return report
+    diagnosis = Diagnosis(cluster, config.layouts, config.default_layout, skip=config.skip)
+    is_at_work = state.checked is not None and traits.has_trait(state.checked["code"], traits.AT_WORK)
+    if left := compute_grace(diagnosis, config, state, now):
+        key = "watch/boot-grace"
+    elif is_at_work and state.suspect and state.suspect.first <= now < state.suspect.due + OVERDUE_S:
+        left = state.suspect.due - now
+        key = "watch/holds" if left >= 1 else "watch/begins"
+    else:
+        return report
+    text = format_message(key, time=lasting(max(0, left)), verdict=verdict["text"].removesuffix(":"))
+    return _with_headline(report, text)
+
+
+def _with_headline(report: Report, text: str) -> Report:
+    return report | {"summary": text, "verdict": report["verdict"] | {"text": text}}
 
 
 def _check_mail_setup(cluster: Cluster, minions: dict[str, str]) -> Iterator[Finding]:

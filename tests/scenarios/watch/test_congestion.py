@@ -1,7 +1,7 @@
 """A backup fills a queue on the only link, and single lost pings take that link down again and again."""
 
 import pytest
-from pve_corosync.watch import congestion
+from pve_corosync.watch import cycle
 
 from tests.support.incidents.flap_counts import report_flapping
 from tests.support.incidents.rules import Judge
@@ -147,7 +147,7 @@ def test_a_network_that_is_down_is_reported_if_only_a_congested_one_is_left():
         congest_link_0(line.world)
         line.cut_network("cable")
         report = line.world.run("corosync.watch_look")
-        assert "cable" in report["summary"] and report["decision"]["again_in"] == congestion.CHECK_S
+        assert "cable" in report["summary"] and report["decision"]["again_in"] == cycle.LOAD_CHECK_S
 
 
 @pytest.mark.parametrize(("percent", "checks"), [(5, 2), (10, 1)])

@@ -3,7 +3,7 @@
 import contextlib
 
 import pytest
-from pve_corosync.watch.congestion import CHECK_S
+from pve_corosync.watch.cycle import LOAD_CHECK_S
 
 from tests.support.incidents.flap_counts import report_flapping
 from tests.support.simulator.simulated_tasks import REPLICATION
@@ -36,7 +36,7 @@ def locate_names(world):
 
 def assert_only_reported(world):
     decision = world.run("corosync.watch_look")["decision"]
-    assert decision["code"] == "watch-backup-dead" and decision["again_in"] <= CHECK_S
+    assert decision["code"] == "watch-backup-dead" and decision["again_in"] <= LOAD_CHECK_S
     assert decision["remedy"] == "salt-run corosync.status"
 
 
