@@ -9,8 +9,9 @@ from dataclasses import replace
 from pve_corosync import commands
 from pve_corosync.cluster import absent_members, majority, quorum_loss
 from pve_corosync.cluster.cluster import components
-from pve_corosync.cluster.node import Presence
-from pve_corosync.diagnosis import detached_nodes, rejoin
+from pve_corosync.cluster.networks.paths import is_unplugged
+from pve_corosync.cluster.node import Node, Presence
+from pve_corosync.diagnosis import rejoin
 from pve_corosync.diagnosis.advice import advise_failover, find_stalling_minority
 from pve_corosync.diagnosis.diagnosis import (
     Command,
@@ -261,7 +262,7 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
     if lift := _advise_timer_lift(diagnosis):
         return lift
     blocking = group_obstacles(diagnosis, failover)
-    if readdressing := detached_nodes.advise_new_addresses(diagnosis):
+    if readdressing := _advise_new_addresses(diagnosis):
         rest = {name: items for name, items in blocking.items() if items[0]["code"] != "no-network-alive"}
         return readdressing, Command(notes=describe_other_repairs(rest))
     if not diagnosis.quorate and _can_start_stopped(diagnosis):
@@ -334,7 +335,7 @@ def _list_vote_sources(diagnosis: Diagnosis) -> Iterator[tuple[str, Command]]:
     if idle := [name for name in stopped if not diagnosis.observed.node(name).lacks_qdevice]:
         start = diagnosis.node_command(idle, "service.start corosync-qdevice")
         yield format_message("blocked/qdevice", nodes=idle), start
-    if cables := detached_nodes.advise_cable_check(diagnosis):
+    if cables := _advise_cable_check(diagnosis):
         yield cables, Command()
     if diagnosis.unreachable:
         yield _advise_on_unreachable(diagnosis)
@@ -390,7 +391,7 @@ def _advise_file_update(diagnosis: Diagnosis) -> tuple[str, Command] | None:
     stopped = [diagnosis.nodes[name] for name in diagnosis.stopped_on]
     if not current:
         text = format_message("blocked/differ", nodes=diagnosis.with_quorum)
-    elif moved := detached_nodes.list_readdressed(diagnosis):
+    elif moved := _list_readdressed(diagnosis):
         text = format_message("blocked/moved", nodes=moved)
     elif newer := [node.name for node in stopped if node.conf.version > current.version]:
         text = format_message("blocked/newer", nodes=newer)
@@ -477,3 +478,48 @@ def _describe_cause(diagnosis: Diagnosis) -> str:
     if not diagnosis.quorate and not diagnosis.failed_networks and diagnosis.get_finding("qdevice-mute"):
         causes.append(format_message("votes/qdevice", votes=diagnosis.describe_votes()))
     return "; ".join(causes) or format_message("votes", votes=diagnosis.describe_votes())
+
+
+def _advise_new_addresses(diagnosis: Diagnosis) -> str | None:
+    """Return the advice for detached nodes that have lost a link address which the pillar still lists.
+
+    Return None if there is no such node. ``lost_addresses.py`` adds a note on how to edit the pillar, unless
+    the address is missing because a network card has failed.
+    """
+    nodes = []
+    for name, node in sorted(_find_detached(diagnosis).items()):
+        in_pillar = {addresses.get(name) for addresses in diagnosis.layout.networks.values()}
+        if any(map(node.lacks, in_pillar.intersection(_list_link_addresses(node)))):
+            nodes.append(name)
+    return format_message("detached/address", nodes=nodes) if nodes else None
+
+
+def _advise_cable_check(diagnosis: Diagnosis) -> str | None:
+    """Return the advice to check the cables of detached nodes that have lost a carrier, or else None."""
+    places = {
+        format_message("detached/interface", interface=node.own[address][0], node=name)
+        for name, node in _find_detached(diagnosis).items()
+        for address in _list_link_addresses(node)
+        if is_unplugged(node, address)
+    }
+    return format_message("detached/carrier", places=sorted(places)) if places else None
+
+
+def _list_readdressed(diagnosis: Diagnosis) -> list[str]:
+    """Return the detached nodes whose interfaces lack an address that their corosync.conf gives them."""
+    detached = _find_detached(diagnosis)
+    return [name for name, node in detached.items() if any(map(node.lacks, _list_link_addresses(node)))]
+
+
+def _find_detached(diagnosis: Diagnosis) -> dict[str, Node]:
+    """Return the *detached* nodes: they lack quorum, and each of their links lacks its address or carrier."""
+    nodes = {name: diagnosis.nodes[name] for name in diagnosis.list_inquorate()}
+    return {
+        name: node
+        for name, node in nodes.items()
+        if all(node.lacks(address) or is_unplugged(node, address) for address in _list_link_addresses(node))
+    }
+
+
+def _list_link_addresses(node: Node) -> list[str]:
+    return [row[node.name] for row in (node.running or node.configured).values() if node.name in row]
