@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Any, TypeVar
 
+from pve_corosync import addresses as ip
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import response_schemas
@@ -18,6 +19,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import list_stalled_nodes
 from pve_corosync.cluster.networks import reach
 from pve_corosync.cluster.networks.network_usage import find_usage
+from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.quorum_loss import Loss, predict_loss
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.cluster.writes import list_unheard_members
@@ -26,7 +28,6 @@ from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.members.ceph import SURVEY_SCHEMA, check_ceph
 from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.members.ready_guests import GUESTS_SCHEMA, HA_SCHEMA, Guest, GuestChecks, HaOnNode, Stage
-from pve_corosync.members.ready_storage import StorageChecks
 from pve_corosync.members.replicas import JOBS_SCHEMA, Job, ReplicaChecks
 from pve_corosync.messages import format_message
 from pve_corosync.report import Report
@@ -36,7 +37,8 @@ from pve_corosync.rules.forced_quorum import find_forced_quorum
 from pve_corosync.rules.knet import check_slow_links
 from pve_corosync.tools import salt_errors
 from pve_corosync.tools.tasks import is_work
-from pve_corosync.verification.guest_tasks import report_unfinished_packages
+from pve_corosync.verification.receives import check_moved_disks
+from pve_corosync.verification.stalls import report_unfinished_packages
 
 #: the schema of ``corosync.ready_facts``; a field that could not be read is None.
 FACTS_SCHEMA = {
@@ -49,6 +51,8 @@ FACTS_SCHEMA = {
     "incoming": response_schemas.flag,
     "problems!": {response_schemas.text: response_schemas.text},
 }
+#: the storage type of Proxmox Backup Server. No guest runs on such a storage, so it does not block a reboot.
+BACKUP_TYPE = "pbs"
 
 Row = TypeVar("Row", "Guest", "Job", "HaOnNode", "RebootFacts")
 
@@ -236,7 +240,6 @@ class _RebootChecks(NodeChecks):
         loss = predict_loss(self.cluster, self.node)
         guests = self.guest_checks
         replicas = ReplicaChecks(self.cluster, self.node, self.problems, self.facts.jobs)
-        storages = StorageChecks(self.cluster, self.node, self.problems)
         master_guest = guests.check_master(self.master.ids)
         results = [
             *self._check_quorum(loss),
@@ -244,8 +247,8 @@ class _RebootChecks(NodeChecks):
             guests.check_fencing(loss),
             *guests.check_guests(),
             replicas.check_replication(),
-            *storages.check_served_storages(),
-            *storages.check_moved_disks(),
+            *self._check_served_storages(),
+            *self._check_moved_disks(),
             master_guest,
             check_ceph(self.node.name, self.facts.ceph, self.problems.get("ceph", "")),
             *self._check_next_start(),
@@ -322,6 +325,45 @@ class _RebootChecks(NodeChecks):
         if len(self.cluster.nodelist) != 2:
             return ""
         return "device" if self.cluster.layout.device else "two"
+
+    # -- storages and disks
+
+    def _check_moved_disks(self) -> Iterator[Check]:
+        """Check that no VM would lose its writes since a failed disk move. No force overrides such a loss."""
+        for item in check_moved_disks(self.cluster, self.node.name):
+            if "error" in item["data"]:
+                yield self._fail("disks", "reboot-unread", part="disks", error=item["text"])
+            else:
+                yield Check("disks", item["text"], item | {"severity": "error"})
+
+    def _check_served_storages(self) -> Iterator[Check]:
+        """Check that no other node has a storage whose only server is this node.
+
+        A Proxmox Backup Server storage is only mentioned, and does not fail the check.
+        """
+        users: dict[tuple[str, str], list[str]] = {}
+        for other in self.cluster.members.values():
+            for name, row in (other.servers.get("storages") or {}).items():
+                if row["servers"] and all(self._is_served_to(other, server) for server in row["servers"]):
+                    users.setdefault((name, row["type"]), []).append(other.name)
+        for (name, kind), nodes in sorted(users.items()):
+            if kind == BACKUP_TYPE:
+                yield Check("storage", format_message("ready-backups", node=self.node.name, storage=name))
+            else:
+                yield self._fail("storage", "reboot-storage", storage=name, nodes=nodes)
+
+    def _is_served_to(self, other: Node, server: str) -> bool:
+        """Return whether ``server``, as the node ``other`` has it for a storage, is the rebooting node.
+
+        A host name is not resolved: its first label is compared with the node's name. An address counts if
+        the rebooting node has it and ``other`` does not. The result is False if ``other`` is the rebooting
+        node.
+        """
+        if other.name == self.node.name:
+            return False
+        if not ip.parse(server):
+            return server.partition(".")[0] == self.node.name
+        return server in self.node.own and server not in other.own and not ip.unusable(server)
 
     # -- the node after the reboot, and work in progress
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -10,7 +12,7 @@ from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.findings import Finding, errors, format_with_remedy, found
-from pve_corosync.members import join_firewall, join_harm, qdevice
+from pve_corosync.members import join_harm, qdevice
 from pve_corosync.members.guest_survey import read_inventory
 from pve_corosync.members.join import (
     Join,
@@ -20,7 +22,7 @@ from pve_corosync.members.join import (
     is_half_joined,
     plan_join,
 )
-from pve_corosync.members.nodelist_entry import check_quorum_without, find_device_users
+from pve_corosync.members.nodelist_entry import check_quorum_without, find_device_users, is_listed
 from pve_corosync.members.old_keys import revoke_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.members.receives import end_receives_from
@@ -103,9 +105,9 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     if test:
         entry = format_message(f"old-entry/{join.old_entry}" if join.old_entry else "old-entry")
         summary = format_message("join/test", entry=entry, **params)
-        return run.ends(
-            "test", format_message("join/owns", summary=summary, guests=owned) if owned else summary
-        )
+        if owned:
+            summary = format_message("join/owns", summary=summary, guests=owned)
+        return run.ends("test", summary)
 
     end_receives_from(run, cluster, node, join.member)
     join = _keep_votes(run, join)
@@ -116,7 +118,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         _remove_old_entry(run, join)
         _admit_addresses(run, join, cluster)
         _exchange_ssh_keys(run, join)
-        with join_firewall.admit_masters(run, node, join.member):
+        with _admit_masters(run, node, join.member):
             _join(run, join, format_message("join", **params))
     result = _put_in_service(run, node, "rebuilt", new_keys=True)
 
@@ -251,6 +253,35 @@ def _exchange_ssh_keys(run: Procedure, join: Join) -> None:
     run.run_on_node(join.member, text, "pvecm.admit", {"public": node_keys["public"]})
     text = format_message("know", node=join.node, host=join.host)
     run.run_on_node(join.node, text, "pvecm.know", {"host": join.host, "key": member_keys["host_key"]})
+
+
+@contextlib.contextmanager
+def _admit_masters(run: Procedure, node: str, member: str) -> Iterator[None]:
+    """Admit the Salt masters in the joining node's host.fw before the ``with`` block joins the node.
+
+    The join may turn on the cluster's firewall on the node. The rules must already be in ``/etc/pve`` when
+    the node receives it. Otherwise no Salt job reaches the node for five minutes, so the rules cannot be
+    added later (measured with pve-firewall 6.0.4).
+
+    ``member`` writes the file, and only if the cluster's firewall is on. The rules are removed again if the
+    block raises :class:`Stopped` and the node is not in the nodelist.
+    """
+    state = run.ask([member], "pve_firewall.state", {}, WAIT)[0].get(member, {})
+    is_on = (state.get("cluster_fw") or {}).get("enabled")
+    if is_on:
+        try:
+            call = run.query_node(node, "pve_firewall.list_masters") | {"node": node}
+            text = format_message("admit/masters", node=node)
+            run.run_on_node(member, text, "pve_firewall.admit_masters", call)
+        except Stopped as error:
+            # Only warn if the masters could not be admitted: host.fw may already have rules that admit them.
+            run.add_findings(found("rebuild-firewall", node=node, words={"error": error}))
+    try:
+        yield
+    except Stopped:
+        if is_on and not is_listed(run.observe_cluster(), node):
+            run.ask([member], "pve_firewall.admit_masters", {"node": node, "masters": [], "ports": []}, WAIT)
+        raise
 
 
 def _join(run: Procedure, join: Join, text: str) -> None:

@@ -11,11 +11,12 @@ reach its target.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import shlex
+from collections.abc import Callable, Iterable
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.disk_loss import DivergedCopies
+from pve_corosync.cluster.disk_loss import DivergedCopies, supersedes
 from pve_corosync.cluster.ha import find_missing_units
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
@@ -25,8 +26,8 @@ from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import next_boot
 from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.tools.ssh import classify_job_error, is_job_broken
-from pve_corosync.verification import old_copies
 from pve_corosync.verification.checklist import World, select_failed_jobs
+from pve_corosync.verification.guest_disks import describe_copies
 from pve_corosync.verification.stalls import list_hanging_jobs
 
 
@@ -85,10 +86,41 @@ def describe_failed_job(
     case, volumes = classify_job_error(error, network)
     words = {"target": job["target"], "minion": layout.minion(node), "volumes": volumes, "network": network}
     if case == "base":
-        words["advice"] = old_copies.compare_copies(copies, node, job["target"])
+        words["advice"] = _compare_copies(copies, node, job["target"])
     elif case == "exists":
-        words["advice"] = old_copies.format_setting_aside(job["target"], volumes)
+        words["advice"] = _format_setting_aside(job["target"], volumes)
     return found("replication-failed", case, job=name, node=node, error=error, words=words)
+
+
+def _compare_copies(copies: DivergedCopies | None, node: str, target: str) -> str:
+    """Return the remedy for disks that have no common snapshot on a guest's node and on a job's target.
+
+    The advice never deletes the target's copy. If the guest was started from an older replica, or its disk
+    was rolled back, the copy alone has the data that the guest had written. An older date on the copy cannot
+    rule that out: a disk's date is that of its last replication, and a replication to a third node renews it
+    even if the disk lacks that data.
+
+    :param copies: The disks on both nodes. If None, the remedy cannot say which copy is newer.
+    """
+    if not copies:
+        return format_message("old-copy/unknown", node=node, target=target)
+    return format_message(
+        "old-copy/older" if supersedes(copies.own, copies.on_target) else "old-copy/newer",
+        node=node,
+        target=target,
+        own=describe_copies(copies.own, node, copies.now),
+        copy=describe_copies(copies.on_target, target, copies.now),
+        aside=_format_setting_aside(target, copies.datasets),
+    )
+
+
+def _format_setting_aside(node: str, datasets: Iterable[str]) -> str:
+    """Return the advice to give datasets a name that Proxmox VE ignores (``zfs_parse_zvol_list``)."""
+    renames = []
+    for dataset in datasets:
+        parent, slash, name = dataset.rpartition("/")
+        renames.append(shlex.join(["zfs", "rename", dataset, f"{parent}{slash}kept-{name}"]))
+    return format_message("old-copy/aside", target=node, commands=renames)
 
 
 def _advise_on_replication(world: World, node: Node) -> list[str]:
