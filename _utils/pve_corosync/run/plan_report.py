@@ -88,7 +88,7 @@ def _describe_quorum_loss(plan: Plan, observed: Cluster, nodes: list[str]) -> st
     restores_quorum = restoring_step and not lasting.issuperset(nodes)
     if plan.expected_loss_s or not restores_quorum:
         return format_message("loss" if plan.expected_loss_s else "loss/none", seconds=plan.expected_loss_s)
-    key = "quorum-may-go" if quorum_history.find_quorate(observed).issuperset(nodes) else "quorum-gone"
+    key = "quorum-may-go" if set(observed.with_quorum).issuperset(nodes) else "quorum-gone"
     variant = "" if lasting.isdisjoint(nodes) else "/some"
     affected = [name for name in nodes if name not in lasting]
     return format_message(f"{key}{variant}", nodes=affected, step=restoring_step)

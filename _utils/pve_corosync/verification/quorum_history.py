@@ -80,11 +80,6 @@ def measure_quorum_loss(rounds: list[Round]) -> dict[str, float]:
     return seconds
 
 
-def find_quorate(cluster: Cluster) -> set[str]:
-    """Return the nodes whose own Corosync daemon reports quorum."""
-    return set(cluster.with_quorum)
-
-
 def find_stably_quorate(cluster: Cluster, partitions: list[list[str]]) -> set[str]:
     """Return the quorate nodes whose working links reach enough nodes to keep quorum.
 
@@ -110,7 +105,7 @@ def find_quorum_losers(before: set[str], cluster: Cluster) -> list[str]:
 
     A node that does not answer is omitted, because its quorum is unknown.
     """
-    return sorted((before & set(cluster.answered)) - find_quorate(cluster))
+    return sorted((before & set(cluster.answered)) - set(cluster.with_quorum))
 
 
 def find_failed_networks(layout: Layout, before: Cluster, after: Cluster) -> set[str]:
