@@ -27,7 +27,7 @@ from pve_corosync.masterless.node_planning import (
     list_pending_nodes,
 )
 from pve_corosync.masterless.node_request import NodeRequest
-from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, build_single_step_plan
+from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import LinkEnds, Plan
 from pve_corosync.plan.rollback_target import RollbackTarget
@@ -320,7 +320,7 @@ def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
     step = local_step.step
     if run.step_back.joiners and not step.block:  # nobody checks the majority's writes until the step ends
         step = replace(step, deadline_s=min(step.deadline_s, round(run.step_back.stall_s)))
-    plan = build_single_step_plan(run, step)
+    plan = Plan("live", [], steps=[step])
     return _stage_and_execute(run, plan, local_step.step.nodes, Merge(run, local_step.findings))
 
 

@@ -31,7 +31,7 @@ from pve_corosync.masterless.node_planning import (
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.plan import phases
 from pve_corosync.plan.backup_choice import BackupPolicy
-from pve_corosync.plan.plan import Plan, Step
+from pve_corosync.plan.plan import Plan
 from pve_corosync.report import Verdict
 from pve_corosync.run import logins
 from pve_corosync.run.backend import NodeBackend
@@ -275,9 +275,3 @@ class NodeRun(LayoutRun):
         refused = self.refused(findings)
         self.verdict = {} if refused else None
         return refused
-
-
-def build_single_step_plan(run: NodeRun, step: Step) -> Plan:
-    """Return a plan that consists of one step."""
-    layout = run.request.layout
-    return Plan(layout.cluster_name, layout.name, "live", [], steps=[step])

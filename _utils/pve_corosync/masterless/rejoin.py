@@ -10,11 +10,11 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.masterless import safe_start
 from pve_corosync.masterless.layout_change import change_layout
 from pve_corosync.masterless.node_planning import plan_on_node
-from pve_corosync.masterless.node_run import NodeRun, build_single_step_plan
+from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.messages import format_message
 from pve_corosync.node.peers import LOGIN_PAUSE_S
 from pve_corosync.plan import planner
-from pve_corosync.plan.plan import Step
+from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import not_member
 from pve_corosync.run.plan_report import describe_steps
@@ -130,7 +130,7 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
         run.txn = f"{run.jid}-start{attempt}"
         run.touched = True
         try:
-            failed = run.stage_plan(build_single_step_plan(run, step), nodes)
+            failed = run.stage_plan(Plan("live", [], steps=[step]), nodes)
             if not failed:
                 failed = run.step(step, "", "files", nodes)[1]
             if was_running and not failed:

@@ -99,8 +99,6 @@ class Step:
 class Plan:
     """The steps from the running configuration to a layout."""
 
-    cluster: str
-    layout: str
     strategy: str
     findings: list[Finding]
     skip: list[str] = field(default_factory=list)
