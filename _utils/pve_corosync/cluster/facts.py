@@ -198,6 +198,7 @@ class _Builder:
         now = float(time) if re.fullmatch(r"\d+\.?\d*", time) else None
         uptime = boot.parse_uptime(self.text("uptime"))
         back = self.parse_record("back")
+        replaced = datacenter.map_replaced_subnets(self.text("datacenter"), self.text("replaced"))
         return {
             "node": node,
             "minion": minion,
@@ -228,8 +229,8 @@ class _Builder:
             "stopped_services": [name for name, row in services if system.is_down(row)],
             "ha": self.ha(node, pmxcfs, now or 0.0),
             "datacenter": datacenter.settings(self.text("datacenter")) if mounted else None,
-            "replaced": datacenter.list_replaced_subnets(self.text("datacenter"), self.text("replaced")),
-            "replaced_for": datacenter.map_replaced_subnets(self.text("datacenter"), self.text("replaced")),
+            "replaced": sorted(replaced),
+            "replaced_for": replaced,
             "busy": self.read_lock(now, uptime) if now else None,
             "routes": [],  # asked of a node by itself only
             "database": None,  # a peer is not asked to read all of it; the rule says that it is not known

@@ -109,7 +109,7 @@ def _read_data_subnets(text: str) -> list[str]:
     subnets = [*datacenter.data_networks(settings)]
     if not all(row.get("network") for row in settings.values()):
         record = cluster_file.read_etc_pve(datacenter.RECORD)
-        subnets += datacenter.list_replaced_subnets(text, record or "")
+        subnets += sorted(datacenter.map_replaced_subnets(text, record or ""))
     return [subnet for subnet in subnets if ip.interface(subnet)]
 
 

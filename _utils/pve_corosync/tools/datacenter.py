@@ -231,11 +231,6 @@ def describe_gone_subnets(
     return rows
 
 
-def list_replaced_subnets(text: str, record: str) -> list[str]:
-    """Return the subnets of :func:`map_replaced_subnets`."""
-    return sorted(map_replaced_subnets(text, record))
-
-
 def map_replaced_subnets(text: str, record: str) -> dict[str, str]:
     """Return ``{subnet: the layout that gets it back}`` of what is replaced; none if the record is damaged.
 

@@ -267,8 +267,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
             texts = self.sim.read_etc_pve(name)
             text, record = (texts.get(file) or "" for file in (data_network.CONFIG, data_network.RECORD))
             facts["datacenter"] = datacenter.settings(text)
-            facts["replaced"] = datacenter.list_replaced_subnets(text, record)
-            facts["replaced_for"] = datacenter.map_replaced_subnets(text, record)
+            replaced = datacenter.map_replaced_subnets(text, record)
+            facts |= {"replaced": sorted(replaced), "replaced_for": replaced}
             if noted_move.FILE in self.sim.daemons[name].disk:
                 seen = (texts.get(CLUSTER_FW) or "").encode("latin-1"), self.published()
                 facts["lacks_access_entries"] = self.run_on_node(name, noted_move.lacks_entries, *seen)
