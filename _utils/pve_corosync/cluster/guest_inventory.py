@@ -19,6 +19,8 @@ REPLICATION = "replication.cfg"
 STORAGE = "storage.cfg"
 DATACENTER = "datacenter.cfg"
 FILES = (STORAGE, REPLICATION, DATACENTER, *ha_services.FILES)
+#: a node gets the content of these folders only when it joins the cluster, so paths there are not checked.
+_CLUSTER_FOLDERS = (storage.MOUNTS, "/etc/pve/")
 
 
 class JobRecord(TypedDict):
@@ -145,6 +147,31 @@ def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[
 
 def get_storage(volume: str) -> str:
     return volume.partition(":")[0]
+
+
+def list_needs(inventory: Inventory, vmid: str) -> dict[str, str]:
+    """Return the host paths and shared storages that a guest needs on its node.
+
+    :returns: ``{path or storage: the path or volume group to pass to pve_guests.check_needs}``. The value is
+        "" if the need cannot be checked.
+    """
+    guest = inventory["guests"][vmid]
+    needs = {path: path if path.startswith("/") else "" for path in guest["host_paths"]}
+    for volume in guest["shared"]:
+        pool = inventory["shared_pools"].get(get_storage(volume))
+        if pool and pool["type"] not in storage.SELF_CONNECTING_TYPES:
+            needs[get_storage(volume)] = _locate_volume(volume, pool)
+    return {name: "" if place.startswith(_CLUSTER_FOLDERS) else place for name, place in needs.items()}
+
+
+def _locate_volume(volume: str, pool: storage.Pool) -> str:
+    """Return the file or the LVM volume group of a volume on a shared storage; "" for other storage types.
+
+    Only directories and LVM without a base storage count, because the administrator has to attach these.
+    """
+    if pool["type"] == "dir":
+        return f"{pool['place']}/{pool.get('images', 'images')}/{volume.partition(':')[2]}"
+    return pool["place"] if pool["type"] == "lvm" and pool.get("has_base") is False else ""
 
 
 def _parse_jobs(config: str) -> dict[str, dict[str, JobRecord]]:

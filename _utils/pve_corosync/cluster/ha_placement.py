@@ -14,8 +14,7 @@ from dataclasses import dataclass
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.disk_survey import GuestSurvey
-from pve_corosync.cluster.guest_inventory import Inventory, ServiceRecord, get_storage
-from pve_corosync.cluster.guest_needs import list_needs
+from pve_corosync.cluster.guest_inventory import Inventory, ServiceRecord, get_storage, list_needs
 from pve_corosync.cluster.ha_rules import UNLISTED, get_priority
 from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message

@@ -11,8 +11,7 @@ from pve_corosync.cluster import guest_inventory, response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.disk_loss import DiskLoss, DivergedCopies
 from pve_corosync.cluster.disk_survey import VOLUMES_SCHEMA, GuestSurvey, NodeVolumes
-from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, get_storage
-from pve_corosync.cluster.guest_needs import list_needs
+from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, get_storage, list_needs
 from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message
 from pve_corosync.run.backend import MasterBackend, ask_nodes
