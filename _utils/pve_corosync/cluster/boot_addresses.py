@@ -180,9 +180,7 @@ class _Boot:
             losses = [self._find_loss(name, address, link) for name in holders]
             # The file may give the address to several interfaces. It is lost only if it works on none of
             # them.
-            if losses[0] and all(losses):
-                return losses[0]
-            return make_fate(BACK)
+            return losses[0] if losses[0] and all(losses) else make_fate(BACK)
         name = self._find_next_name(link)
         if not self._is_set_elsewhere(address, link, self.started.get(name)):
             refusal = self.config.refusal

@@ -39,7 +39,7 @@ def is_calm(decision: Decision, seen: Answers) -> bool:
     Replications do not count, because some clusters always have one.
     """
     diagnosis = seen.facts.diagnosis
-    is_away = diagnosis.position.is_off_home or diagnosis.position.is_pinned
+    is_away = diagnosis.position.is_off_home or diagnosis.position.pin is not None
     is_node_missing = diagnosis.skip or seen.observed.silent
     transfers = [row for node in diagnosis.nodes.values() for row in node.transfers if not row["job"]]
     is_disturbed = is_away or is_node_missing or transfers or seen.facts.locked or errors(seen.findings)

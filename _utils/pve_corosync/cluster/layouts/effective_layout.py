@@ -130,10 +130,8 @@ def _find_address(cluster: Cluster, name: str, network: dict[str, str]) -> str:
         if others and all(canonical(configured) == network[other] for other, configured in others.items()):
             return canonical(address)
     families = {family(address) for address in network.values()}
-    for _number, address in sorted(by_link.items()):
-        if {family(canonical(address))} == families:
-            return canonical(address)
-    return ""
+    own = [canonical(by_link[number]) for number in sorted(by_link)]
+    return next((address for address in own if {family(address)} == families), "")
 
 
 # ---- links -------------------------------------------------------------------------------------------------

@@ -53,11 +53,6 @@ class Position:
         return record if self.layouts.has(record.layout) else None
 
     @property
-    def is_pinned(self) -> bool:
-        """Whether a failover holds the cluster, so that highstate leaves it there (:attr:`pin`)."""
-        return self.pin is not None
-
-    @property
     def is_off_home(self) -> bool:
         """Whether another layout is active than the pillar's.
 

@@ -193,11 +193,7 @@ def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
     :param ends: ``{node: address}`` of the two nodes.
     """
     measured = rate_bursts(list_bursts(cluster, ends))
-    loses_packets = None  # not known; the network is then blamed unless Corosync has paused
-    if measured:
-        loses_packets = measured.is_unstable
-    elif _is_cut(cluster, ends):
-        loses_packets = True
+    loses_packets = measured.is_unstable if measured else _is_cut(cluster, ends)
     has_paused = _has_paused(cluster, ends)
     return find_culprit(Evidence(loses_packets, has_link_failed=True, has_paused=has_paused))
 
@@ -247,13 +243,8 @@ def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) 
     ends = {name: node.running[number].get(name, "") for name in (node.name, peer)}
     is_lossy = are_pings_lost(list_ping_counts(cluster, ends))
     has_passed_tests = list_bursts(cluster, ends) and not is_slow(cluster, ends)
-    loses_packets = None  # None means that it is not known whether the path loses packets
-    if is_lossy:
-        loses_packets = True
-    elif has_passed_tests:
-        loses_packets = False
     evidence = Evidence(
-        loses_packets=loses_packets,
+        loses_packets=is_lossy if is_lossy or has_passed_tests else None,
         is_resending=any(other.is_resending for other in writes.list_fellows(cluster, node)),
         has_paused=bool(pauses.list_just_paused(cluster)),
         do_all_writes_hang=True,

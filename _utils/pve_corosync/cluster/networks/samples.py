@@ -189,7 +189,6 @@ def _are_echoes_lost(node: Node, addresses: Mapping[str, str]) -> bool | None:
     bad = [row for ends, row in rated if row and quality.is_disturbing(cluster, node, ends)]
     if any(not row.is_slight for row in bad):
         return True
-    if bad:  # some path looks unstable, but its loss is too slight for one burst to prove that
-        return None
     is_measured = any(row for _ends, row in rated)
-    return False if is_measured else None
+    # A path in ``bad`` looks unstable, but its loss is too slight for one burst to prove that.
+    return False if is_measured and not bad else None

@@ -90,7 +90,7 @@ def test_without_an_active_layout_a_command_means_the_enforced_one():
 )
 def test_a_cluster_can_be_off_home_without_a_failover(preferred, recorded, wanted, is_off_home, is_pinned):
     position = locate(observe(preferred, recorded), load_layouts(wanted))
-    assert (position.is_off_home, position.is_pinned) == (is_off_home, is_pinned)
+    assert (position.is_off_home, position.pin is not None) == (is_off_home, is_pinned)
 
 
 def test_a_cluster_that_runs_no_layout_is_not_off_home():
