@@ -6,7 +6,6 @@ The record is sent, stored and journaled as it is, and the previous release send
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import TypedDict, cast
 
 from pve_corosync.cluster import response_schemas
@@ -59,14 +58,8 @@ class StepOutcome(_OptionalKeys):
     seconds: dict[str, float]  #: ``{milestone: seconds since the start of the step}``
 
 
-@dataclass(frozen=True)
-class StepError:
-    """The reason why a node gave no outcome."""
-
-    text: str
-
-
-StepResult = StepOutcome | StepError
+#: an outcome, or the reason why a node gave none.
+StepResult = StepOutcome | str
 
 
 class StillRunning(TypedDict):
@@ -106,7 +99,7 @@ def decode_result(value: object, number: int, phase: str) -> StepResult:
     outcome = decode_outcome(value)
     if outcome and (outcome["number"], outcome["phase"]) == (number, phase):
         return outcome
-    return StepError(clean(str(value)))
+    return clean(str(value))
 
 
 def is_still_running(value: object) -> bool:
@@ -114,18 +107,11 @@ def is_still_running(value: object) -> bool:
     return isinstance(value, dict) and bool(value.get("under_way"))
 
 
-def encode_results(results: Mapping[str, StepResult]) -> dict[str, StepOutcome | str]:
-    """Return the nodes' results as plain data for a response or the journal: an error becomes its text."""
-    return {
-        name: result.text if isinstance(result, StepError) else result for name, result in results.items()
-    }
-
-
 def select_outcomes(results: Mapping[str, StepResult]) -> dict[str, StepOutcome]:
     """Return the outcomes among the nodes' results, without the errors."""
-    return {name: result for name, result in results.items() if not isinstance(result, StepError)}
+    return {name: result for name, result in results.items() if not isinstance(result, str)}
 
 
 def is_success(result: StepResult) -> bool:
     """Return whether a node gave an outcome, and reports the step as done."""
-    return not isinstance(result, StepError) and result["ok"]
+    return not isinstance(result, str) and result["ok"]

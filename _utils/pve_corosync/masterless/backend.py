@@ -26,7 +26,7 @@ from pve_corosync.cluster.networks.samples import Sample
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
-from pve_corosync.cluster.step_outcome import StepError, StepResult, decode_result, encode_results, is_success
+from pve_corosync.cluster.step_outcome import StepResult, decode_result, is_success
 from pve_corosync.findings import found
 from pve_corosync.masterless import local_step, node_request, node_run
 from pve_corosync.node import daemon, etc_pve_client, peers, ping, runs, subprocesses, systemd_timer
@@ -268,7 +268,7 @@ class LocalBackend(base.BaseBackend):
             elif function == "corosync.step":
                 step = Step.read(kwarg["step"])
                 own_result = decode_result(answers[own]["return"], step.number, kwarg["phase"])
-                of_peers = encode_results(self._watch_step(others, step, own_result))
+                of_peers = self._watch_step(others, step, own_result)
             else:  # corosync.finish: a peer holds nothing of a run from here
                 of_peers = dict.fromkeys(others, True)
             answers |= {name: _good(value) for name, value in of_peers.items()}
@@ -379,7 +379,7 @@ class LocalBackend(base.BaseBackend):
             by_node |= {
                 name: step_effects.derive_outcome(name, step, facts) for name, facts in answers.items()
             }
-            by_node |= {name: StepError(peers.why[name]) for name in names if name not in by_node}
+            by_node |= {name: peers.why[name] for name in names if name not in by_node}
             names = [name for name in names if not is_success(by_node[name])]
             node = Node(here, own_facts)
             if is_cut_off(node, step.carrier):  # or a firewall drops the echoes

@@ -6,7 +6,6 @@ from collections.abc import Callable, Collection, Sequence
 
 from pve_corosync.cluster.step_outcome import (
     CARRIER_FAILED,
-    StepError,
     StepResult,
     decode_outcome,
     decode_result,
@@ -154,7 +153,7 @@ class StepCall:
         has_writer_failed = self.writer in self.results and not is_success(self.results[self.writer])
         must_be_told = self.may_give_up and self._has_node_given_up()
         if has_writer_failed and not must_be_told and self.step.act in ("cluster", "publish"):
-            error = StepError(format_message("not-waited-for", writer=self.writer))
+            error = format_message("not-waited-for", writer=self.writer)
             self.results |= dict.fromkeys(pending, error)
             return []
         return pending
@@ -170,8 +169,8 @@ class StepCall:
 
     def _record_result(self, name: str, result: StepResult) -> None:
         self.results[name] = result
-        if isinstance(result, StepError):
-            self.backend.report_progress(progress.format_step_error(name, result.text))
+        if isinstance(result, str):
+            self.backend.report_progress(progress.format_step_error(name, result))
             return
         work_s = result["seconds"].get("total", 0.0)
         result["delivery_s"] = round(max(0.0, self.backend.elapsed() - self.started - work_s), 2)

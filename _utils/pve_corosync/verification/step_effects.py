@@ -13,7 +13,6 @@ from pve_corosync.cluster.step_outcome import (
     TIMED_OUT,
     WRITES_STALLED,
     ObservedState,
-    StepError,
     StepOutcome,
     StepResult,
     make_outcome,
@@ -103,9 +102,9 @@ def check_step(
         result = results.get(name)
         if result is None:
             findings.append(found("step-unanswered", words=words, **data))
-        elif isinstance(result, StepError):
-            words = {"step": step.text, "why": shorten_error(result.text)}
-            findings.append(found("step-failed", words=words, **data, error=result.text))
+        elif isinstance(result, str):
+            words = {"step": step.text, "why": shorten_error(result)}
+            findings.append(found("step-failed", words=words, **data, error=result))
         elif lacks := list_missing_effects(name, step, result, phase):
             links, more = _find_unmet_conditions(name, step, result["seen"]) if is_late(result) else ([], [])
             dead = sorted({number for number, _ in links})

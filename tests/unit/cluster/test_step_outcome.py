@@ -4,10 +4,8 @@ import json
 
 import pytest
 from pve_corosync.cluster.step_outcome import (
-    StepError,
     decode_outcome,
     decode_result,
-    encode_results,
     is_still_running,
     make_outcome,
 )
@@ -22,11 +20,7 @@ def test_an_outcome_is_decoded_and_encoded_without_a_change():
     sent = json.dumps(outcome)
     result = decode_result(json.loads(sent), 2, "")
     assert result == outcome
-    assert json.dumps(encode_results({"pve1": result})["pve1"]) == sent
-
-
-def test_an_error_is_encoded_as_its_text():
-    assert encode_results({"pve1": StepError("not staged")}) == {"pve1": "not staged"}
+    assert json.dumps(result) == sent
 
 
 def test_only_an_executed_step_has_the_details_of_its_execution():
@@ -42,14 +36,14 @@ def test_required_keys_that_are_absent_or_null_are_filled():
     "value", [executed(number=1), executed(phase="files"), executed(seconds=[1]), {"number": 2}, "x", None]
 )
 def test_anything_but_the_outcome_of_this_step_and_phase_is_an_error(value):
-    assert decode_result(value, 2, "") == StepError(str(value))
+    assert decode_result(value, 2, "") == str(value)
 
 
 def test_control_characters_are_removed():
     text = "bad\x1b[2J\x1b]0;title\x07 word\x9b"
     outcome = decode_outcome(executed(error=text, missing=[text], notes=[text], log=[text]))
     assert outcome == executed(error="bad word", missing=["bad word"], notes=["bad word"], log=["bad word"])
-    assert decode_result(text, 2, "") == StepError("bad word")
+    assert decode_result(text, 2, "") == "bad word"
 
 
 def test_a_step_that_is_still_running_is_recognised():

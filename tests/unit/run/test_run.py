@@ -3,7 +3,7 @@
 import types
 
 import pytest
-from pve_corosync.cluster.step_outcome import StepError, make_outcome
+from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
@@ -73,15 +73,15 @@ def test_no_node_is_waited_for_once_the_writer_has_failed(act, reported):
     answers = {("pve1", "corosync.step"): reported, ("pve2", "corosync.outcome"): {"under_way": True}}
     found, seconds = trip(answers, act)
     assert seconds < 10 and found["pve1"] == (
-        StepError(reported) if isinstance(reported, str) else reported | {"delivery_s": 0.3}
+        reported if isinstance(reported, str) else reported | {"delivery_s": 0.3}
     )
-    assert found["pve2"] == StepError(format_message("not-waited-for", writer="pve1"))
+    assert found["pve2"] == format_message("not-waited-for", writer="pve1")
 
 
 @pytest.mark.parametrize("reported", [outcome(False, "a\x1b[2Jb"), "a\x1b[2Jb"])
 def test_a_nodes_message_is_kept_and_shown_without_control_characters(reported):
     found, _ = trip({(name, "corosync.step"): reported for name in NODES}, "local")
-    assert [row.text if isinstance(row, StepError) else row["error"] for row in found.values()] == [
+    assert [row if isinstance(row, str) else row["error"] for row in found.values()] == [
         "ab",
         "ab",
     ]

@@ -4,7 +4,7 @@ import json
 from dataclasses import replace
 
 import pytest
-from pve_corosync.cluster.step_outcome import StepError, decode_result, make_outcome
+from pve_corosync.cluster.step_outcome import decode_result, make_outcome
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step, Wait
 from pve_corosync.plan.rounds import Round, describe_round, list_rounds
@@ -85,7 +85,7 @@ def test_a_restart_writes_first_and_the_file_counts():
 
 def test_judge_names_nodes_without_outcome_and_with_an_error():
     items = step_effects.check_step(
-        STEP, {"pve2": StepError("Traceback\nCommandExecutionError: not staged")}, ["pve1", "pve2"]
+        STEP, {"pve2": "Traceback\nCommandExecutionError: not staged"}, ["pve1", "pve2"]
     )
     assert [(item["code"], item["data"]["node"]) for item in items] == [
         ("step-unanswered", "pve1"),
@@ -208,14 +208,14 @@ def test_quorum_seconds_take_the_slowest_node_of_the_first_step_that_tells():
     """A node counts from the start of its call: what that took to get there is part of the time."""
     one = {"a": outcome_of(1.5), "b": outcome_of(1.5, quorate=0.2)}
     two = {"a": outcome_of(1.5, quorate=0.9), "b": outcome_of(2.0, quorate=0.3)}
-    three = {"a": outcome_of(0.5, quorate=0.1, writable=0.5), "b": StepError("an error")}
+    three = {"a": outcome_of(0.5, quorate=0.1, writable=0.5), "b": "an error"}
     rows = [Round(None, "", begun, row) for begun, row in ((1.0, one), (4.0, two), (8.0, three))]
     assert quorum_history.measure_recovery(rows) == {"quorate": 6.4, "writable": 9.0}
 
 
 def test_quorum_that_was_lost_on_the_way_counts_from_when_it_came_back():
     one = {"a": outcome_of(0.5, quorate=0.1), "b": outcome_of(0.5, quorate=0.1)}
-    two = {"a": outcome_of(0.5, quorate=0.8) | {"without_quorum_s": 0.7}, "b": StepError("lost")}
+    two = {"a": outcome_of(0.5, quorate=0.8) | {"without_quorum_s": 0.7}, "b": "lost"}
     rows = [Round(None, "", 1.0, one), Round(None, "", 7.5, two)]
     assert quorum_history.measure_recovery(rows) == {"quorate": 8.8}
     assert quorum_history.measure_quorum_loss(rows) == {"a": 0.7}
@@ -237,9 +237,7 @@ def test_rings_in_the_order_seen():
     def seen(ring):
         return {"nodes": {"a": {"quorum": {"ring_id": ring}}, "b": {"quorum": None}}}
 
-    done = [
-        Round(None, "", 1.0, {"a": {"seen": {"ring_id": "1.2"}}, "b": StepError("error"), "c": {"seen": {}}})
-    ]
+    done = [Round(None, "", 1.0, {"a": {"seen": {"ring_id": "1.2"}}, "b": "error", "c": {"seen": {}}})]
     assert quorum_history.list_ring_ids(as_cluster(seen("1.1")), done, as_cluster(seen("1.2"))) == [
         "1.1",
         "1.2",
