@@ -288,6 +288,9 @@ ended/recover | to recover guest {node}
 ended/remove | to remove {node}
 ended/restart | to restart Corosync
 
+# a verdict or a summary as a finding
+attention | {text}
+
 # without a pillar that can be read
 pillar | {cluster} {quorum}, and its pillar is wrong, so nothing can be planned: {why}.
 pillar/broken | {cluster} {quorum}, but {why}.

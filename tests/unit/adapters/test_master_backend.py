@@ -22,7 +22,6 @@ from pve_corosync.adapters import cluster_store, managed_cluster, salt_master
 from pve_corosync.adapters.master import Master
 from pve_corosync.api.errors import RunError
 from pve_corosync.diagnosis import status
-from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import parse_pillar
@@ -30,6 +29,7 @@ from pve_corosync.run.run import Displaced
 from salt.exceptions import SaltClientError, SaltReqTimeoutError
 
 from lab.patience import patient
+from tests.support.builders.plain_findings import finding
 from tests.support.simulator import simulation
 
 

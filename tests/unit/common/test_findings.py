@@ -5,17 +5,21 @@ import pathlib
 import re
 
 from pve_corosync import findings
-from pve_corosync.findings import finding, refusal
+from pve_corosync.findings import refusal
+from pve_corosync.messages import format_message
+
+from tests.support.builders.plain_findings import finding
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
+WORDS = {"minion": "m2", "skip": ""}
 
 
 def test_a_finding_takes_its_defaults_from_the_table():
-    item = finding("node-silent", "pve2 does not answer", data={"node": "pve2"}, remedy="look")
+    item = findings.found("node-silent", node="pve2", words=WORDS, remedy="look")
     assert item == {
         "code": "node-silent",
         "severity": "error",
-        "text": "pve2 does not answer",
+        "text": format_message("node-silent", node="pve2", minion="m2"),
         "data": {"node": "pve2"},
         "remedy": "look",
         "forceable": False,
@@ -23,13 +27,13 @@ def test_a_finding_takes_its_defaults_from_the_table():
 
 
 def test_severity_and_forceable_can_be_given():
-    item = finding("node-silent", "x", severity="info", forceable=True)
+    item = findings.found("node-silent", node="pve2", words=WORDS, severity="info", forceable=True)
     assert (item["severity"], item["forceable"]) == ("info", True)
 
 
 def test_the_data_of_a_finding_is_a_copy():
     data = {"node": "pve1"}
-    item = finding("node-silent", "x", data=data)
+    item = findings.found("node-silent", words=WORDS, **data)
     data["node"] = "pve2"
     assert item["data"] == {"node": "pve1"}
 
@@ -72,8 +76,8 @@ def test_the_pages_are_what_the_code_says():
 
 
 def test_lost_redundancy_alarms_and_an_optional_link_does_not():
-    lost = findings.finding("redundancy-lost", "link 0 is dead")
-    odd = findings.finding("cluster-name-odd", "x")
+    lost = finding("redundancy-lost", "link 0 is dead")
+    odd = finding("cluster-name-odd", "x")
     assert findings.alarms([odd, lost]) == [lost]
     assert findings.alarms([odd, lost | {"severity": "info"}]) == []
 

@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 from pve_corosync import timespec
 from pve_corosync.diagnosis import verdict
-from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 
 from tests.support.builders.clusters import as_cluster
+from tests.support.builders.plain_findings import finding
 from tests.support.builders.verdicts import AT, TWO, all_layouts, judge, run, sim
 
 pytestmark = pytest.mark.usefixtures("golden_verdicts")

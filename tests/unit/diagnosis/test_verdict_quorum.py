@@ -5,11 +5,12 @@ from unittest import mock
 import pytest
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import verdict
-from pve_corosync.findings import errors, finding
+from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.rules import all_rules
 
 from tests.support.builders.clusters import as_cluster, layouts_of, plan_to
+from tests.support.builders.plain_findings import finding
 from tests.support.builders.verdicts import AT, THREE, TWO, all_layouts, judge, off, run, sim
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import pillar

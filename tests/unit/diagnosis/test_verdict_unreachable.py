@@ -2,10 +2,10 @@
 
 import pytest
 from pve_corosync.commands import Console
-from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.node.upgrade import UNDER_WAY
 
+from tests.support.builders.plain_findings import finding
 from tests.support.builders.verdicts import THREE, TWO, judge, off, run, sim
 
 pytestmark = pytest.mark.usefixtures("golden_verdicts")

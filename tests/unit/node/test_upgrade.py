@@ -47,7 +47,7 @@ open("here/utils/pve_corosync/texts.py", "a").write("NEW = True")
 os.unlink("here/utils/pve_corosync/render/progress.py")
 renew(salts)
 from pve_corosync import findings as again, texts as new
-assert new.NEW and again is not findings and again.finding is not findings.finding
+assert new.NEW and again is not findings and again.found is not findings.found
 """)
 
 

@@ -1,7 +1,8 @@
 """Warnings that say the same of several nodes."""
 
-from pve_corosync.findings import finding
 from pve_corosync.render.merged_findings import merge_findings
+
+from tests.support.builders.plain_findings import finding
 
 NODES = ["pve1", "pve2", "pve10"]
 

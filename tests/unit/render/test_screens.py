@@ -2,13 +2,15 @@
 
 import pytest
 from pve_corosync import commands, render, timespec
-from pve_corosync.findings import finding, found, refusal
+from pve_corosync.findings import found, refusal
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.render import progress, status_tables, tables, wrapping
 from pve_corosync.render.screen_blocks import format_next_steps
 from pve_corosync.watch import summary
 from pve_corosync.watch.state import State
+
+from tests.support.builders.plain_findings import finding
 
 
 def state(**more):

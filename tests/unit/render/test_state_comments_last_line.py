@@ -5,8 +5,9 @@ import subprocess
 import sys
 
 import pytest
-from pve_corosync.findings import finding
 from pve_corosync.render import state_comments, wrapping
+
+from tests.support.builders.plain_findings import finding
 
 AGAIN = "salt-run state.orchestrate orch.failover"
 HEAD = {"cluster": "prod", "layout": "degraded", "command": AGAIN, "findings": [], "retcode": 0}

@@ -9,7 +9,6 @@ import pytest
 from pve_corosync import commands, render
 from pve_corosync.cluster import state_rows
 from pve_corosync.diagnosis import verdict
-from pve_corosync.findings import finding
 from pve_corosync.history.journal import summarize_run as past_row
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
@@ -20,6 +19,7 @@ from pve_corosync.run.plan_report import describe_plan, describe_request
 from pve_corosync.run.planning import plan_request
 
 from tests.support.builders.clusters import as_cluster
+from tests.support.builders.plain_findings import finding
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import SimulatedCluster, pillar
 

@@ -3,11 +3,11 @@
 from dataclasses import replace
 
 import pytest
-from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.run import certificate_phase, name_phase, replication_phase, service_phase
 
 from tests.support.builders.phase_backends import move, moved
+from tests.support.builders.plain_findings import finding
 
 LEFT = {
     "txn": "7",

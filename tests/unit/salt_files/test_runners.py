@@ -6,7 +6,6 @@ import pathlib
 
 import pytest
 from pve_corosync import commands, render
-from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
@@ -14,6 +13,7 @@ from pve_corosync.run import checks
 
 from tests.support.builders.clusters import as_cluster
 from tests.support.builders.journal_notes import notes
+from tests.support.builders.plain_findings import finding
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import pillar
 
