@@ -25,7 +25,7 @@ from pve_corosync.fleet import node_view
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.node import daemon, files, runs, stalled_transfers, subprocesses, timed_write
 from pve_corosync.pillar.config import parse_pillar
-from pve_corosync.tools import corosync, counters
+from pve_corosync.tools import corosync
 from salt.exceptions import CommandExecutionError
 
 if TYPE_CHECKING:
@@ -77,10 +77,9 @@ def metrics(path: Path | None = None) -> str:
         facts |= timed_write.time_write()
     is_hung = facts["pmxcfs"]["state"] == "hung"
     facts["orphaned_imports"] = None if is_hung else stalled_transfers.count_orphans()
-    stats = daemon.parse_output(corosync.cmap, subprocesses.run(counters.COMMAND, daemon.TIMEOUT))
-    counts = counters.Counters(stats) if stats else None
+    stats = daemon.parse_output(corosync.cmap, subprocesses.run(metrics_of.COUNTERS_COMMAND, daemon.TIMEOUT))
     text = metrics_of.text(
-        facts, known, wanted, runs.newest_outcome(), time.time(), watch, runs.rehearsed(), counts
+        facts, known, wanted, runs.newest_outcome(), time.time(), watch, runs.rehearsed(), stats
     )
     if path is None:
         return text

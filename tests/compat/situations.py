@@ -218,7 +218,6 @@ def _occasional_metrics(got):
     """Add the labels of the metrics that need counters, a QDevice, a watch, or an earlier run."""
     from pve_corosync.fleet import metrics
     from pve_corosync.pillar.config import load_config
-    from pve_corosync.tools.counters import TOTEM_STATES, Counters
 
     from tests.support.incidents.world import open_plain_world
 
@@ -228,8 +227,8 @@ def _occasional_metrics(got):
     facts["quorum"]["qdevice_votes"] = 1
     facts["orphaned_imports"] = 0
     link = f"knet.node{world.pillar['nodes']['pve2']['nodeid']}.link0"
-    stats = ["srp.mcast_retx", "srp.mtt_rx_token", *(f"srp.{state}_token_lost" for state in TOTEM_STATES)]
-    stats.append(f"{link}.latency_max")
+    stats = ["srp.mcast_retx", "srp.mtt_rx_token", f"{link}.latency_max"]
+    stats += [f"srp.{state}_token_lost" for state in metrics.TOTEM_STATES]
     facts["links"]["pve2"][0] |= {"pings": 1, "pongs": 1}
     run = {"layout": "nominal", "ok": True, "time": world.now}
     text = metrics.text(
@@ -240,7 +239,7 @@ def _occasional_metrics(got):
         now=world.now,
         watch={"armed": True, "blocked": False, "looked": world.now},
         rehearsed=run,
-        counters=Counters({f"stats.{key}": 1 for key in stats}),
+        counters={f"stats.{key}": 1 for key in stats},
     )
     got.metrics(text)
 

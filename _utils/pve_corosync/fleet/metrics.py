@@ -17,12 +17,16 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.fleet import node_view
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
-from pve_corosync.tools.counters import Counters
 
 #: metric, labels, value; None is left out.
 Sample = tuple[str, dict[str, str], Any]
 
 PREFIX = "pve_corosync_"
+#: prints the counters that show an unstable link (``exec/stats.c``). They are totals since the daemon
+#: started, or since a link was added.
+COUNTERS_COMMAND = ("corosync-cmapctl", "-m", "stats", "stats.knet.", "stats.srp.")
+#: the states of Corosync's Totem protocol. Each has its own counter, ``stats.srp.STATE_token_lost``.
+TOTEM_STATES = ("operational", "gather", "commit", "recovery")
 #: metric -> what it says; the names that docs/alerts.yml may use.
 HELP = {
     "running": "1 if the corosync daemon of this node answers.",
@@ -67,7 +71,7 @@ def text(
     now: float,
     watch: dict | None = None,
     rehearsed: dict | None = None,
-    counters: Counters | None = None,
+    counters: dict | None = None,
 ) -> str:
     """Return the metrics of one node.
 
@@ -76,7 +80,7 @@ def text(
     :param wanted: the layout that the pillar wants. :param last: ``{"time", "ok"}`` of the last run here.
     :param watch: ``{"armed", "blocked", "looked": seconds of the epoch or None}``; None without a watch.
     :param rehearsed: ``{"layout", "ok", "time"}`` of the last rehearsal of a failover; None without one.
-    :param counters: of the daemon; None if it did not answer.
+    :param counters: the parsed output of :data:`COUNTERS_COMMAND`; None if the daemon did not answer.
     """
     node = Node("", facts)
     cluster = Cluster({facts.get("node") or "": Node(facts.get("node") or "", facts)})
@@ -158,14 +162,17 @@ def _of_links(node: Node, goal: Layout) -> Iterator[Sample]:
         yield "links_dead", {}, dead
 
 
-def _sample_counters(node: Node, counters: Counters) -> Iterator[Sample]:
-    round_ms = counters.token_round_ms
-    yield "tokens_lost", {}, counters.lost_tokens
-    yield "retransmits", {}, counters.retransmits
+def _sample_counters(node: Node, counters: dict) -> Iterator[Sample]:
+    lost = [counters.get(f"stats.srp.{state}_token_lost") for state in TOTEM_STATES]
+    yield "tokens_lost", {}, None if None in lost else sum(filter(None, lost))
+    yield "retransmits", {}, counters.get("stats.srp.mcast_retx")
+    # the mean time between the latest tokens, including the time that an idle cluster holds a token
+    round_ms = counters.get("stats.srp.mtt_rx_token")
     yield "token_round_seconds", {}, round_ms and round_ms / 1000
     for peer, row in node.runtime.get("nodes", {}).items():
         for number in sorted(node.measured.get(peer, ())):
-            peak = counters.get_max_latency_us(row["nodeid"], number)
+            # the highest average, not the slowest single ping (knet's ``threads_heartbeat.c``)
+            peak = counters.get(f"stats.knet.node{row['nodeid']}.link{number}.latency_max")
             yield "link_latency_max_seconds", {"peer": peer, "link": str(number)}, peak and peak * 1e-6
 
 

@@ -7,7 +7,6 @@ import pytest
 import yaml
 from pve_corosync.cluster.node import Node
 from pve_corosync.fleet import metrics
-from pve_corosync.tools.counters import Counters
 
 from tests.support.builders.clusters import with_link
 from tests.support.simulator import simulation
@@ -84,7 +83,7 @@ def test_the_counters_of_an_unstable_link():
     stats |= {"stats.srp.mcast_retx": 78, "stats.srp.mtt_rx_token": 190}
     lost = {"operational": 8, "gather": 0, "commit": 2, "recovery": 1}
     stats |= {f"stats.srp.{state}_token_lost": count for state, count in lost.items()}
-    found = parsed(told, counters=Counters(stats))
+    found = parsed(told, counters=stats)
     assert {name: found[name] for name in found.keys() - parsed(facts()).keys()} == {
         'link_pings{peer="pve2",link="0"}': 100,
         'link_pings_lost{peer="pve2",link="0"}': 36,
@@ -96,7 +95,7 @@ def test_the_counters_of_an_unstable_link():
 
 
 def test_counters_that_the_daemon_lacks_are_left_out():
-    assert parsed(facts(), counters=Counters({"stats.srp.gather_token_lost": 1})) == parsed(facts())
+    assert parsed(facts(), counters={"stats.srp.gather_token_lost": 1}) == parsed(facts())
 
 
 def test_an_optional_link_may_be_down_without_an_alarm():
