@@ -22,7 +22,7 @@ from pve_corosync.adapters.salt_module import state
 from pve_corosync.api.arguments import Flag, Name, Path, Seconds, SomeNames
 from pve_corosync.highstate.ring_layout_state import enforce_layout, remove_backup_link
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.misplaced_keys import find_misplaced_keys
+from pve_corosync.pillar.config import find_misplaced_keys
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __context__, __opts__, __pillar__, __salt__

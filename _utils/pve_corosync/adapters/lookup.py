@@ -26,8 +26,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
 from pve_corosync.pillar import last_good, reader
-from pve_corosync.pillar.config import parse_pillar
-from pve_corosync.pillar.misplaced_keys import find_misplaced_keys
+from pve_corosync.pillar.config import find_misplaced_keys, parse_pillar
 from pve_corosync.pillar.reported_copies import ReportedCopies
 
 log = logging.getLogger(__name__)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
@@ -9,6 +10,7 @@ from pve_corosync.commands import FAILOVER
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.pillar import derived_layouts, lossy_links, reader
 from pve_corosync.pillar.derived_layouts import Layouts
+from pve_corosync.pillar.keys import TABLE, TOP
 from pve_corosync.pillar.layout import Layout, Link, Member, QuorumDevice
 from pve_corosync.pillar.link_options import FastPing, rank_links
 from pve_corosync.pillar.validation import networks_of
@@ -127,6 +129,23 @@ def load_config(pillar: Any) -> ClusterConfig:
     :raises reader.LayoutError: the pillar has errors.
     """
     return parse_pillar(pillar).require_config()
+
+
+def find_misplaced_keys(pillar: Mapping[str, Any]) -> list[Finding]:
+    """Return a warning for each top-level pillar key that seems to belong under ``corosync``.
+
+    Such a key is missing under ``corosync``, and its value would be valid there. The value is checked because
+    other formulas have keys such as ``firewall`` and ``token`` too.
+    """
+    own = reader.plain(pillar.get("corosync"))
+    if not isinstance(own, dict):
+        return []
+    return [
+        found("pillar-misplaced", key=key)
+        for key in TABLE[TOP]
+        if key not in own and pillar.get(key) not in (None, {}, [])
+        if parse_pillar(own | {key: pillar[key]}).config
+    ]
 
 
 def _identify_problem(item: Finding) -> tuple[str, dict[str, Any]]:

@@ -10,12 +10,11 @@ import re
 from collections.abc import Callable
 
 from pve_corosync.render import (
-    about_screen,
     cluster_screens,
     fleet_screens,
     history_screens,
+    master_screens,
     member_screens,
-    setup_screen,
 )
 from pve_corosync.render.progress import format_interruption
 from pve_corosync.render.screen_blocks import Block, format_choice
@@ -26,9 +25,9 @@ from pve_corosync.texts import clean
 #: ``{Salt function: (the report key that its screen requires, the screen)}``. Any other report, and that of a
 #: single phase, is rendered by ``format_operation``.
 SCREENS: dict[str, tuple[str, Callable[[Report], list[Block]]]] = {
-    "about": ("version", about_screen.format_about),
-    "master_setup": ("done", setup_screen.format_setup),
-    "master_remove": ("done", setup_screen.format_setup),
+    "about": ("version", master_screens.format_about),
+    "master_setup": ("done", master_screens.format_setup),
+    "master_remove": ("done", master_screens.format_setup),
     "status": ("state", cluster_screens.format_status),
     "plan": ("steps", cluster_screens.format_plan),
     "apply": ("steps", cluster_screens.format_apply),

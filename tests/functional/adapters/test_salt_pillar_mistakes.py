@@ -5,7 +5,7 @@ import salt.config
 import yaml
 from pve_corosync.adapters import salt_pillar
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.misplaced_keys import find_misplaced_keys
+from pve_corosync.pillar.config import find_misplaced_keys
 
 from tests.support.package_layout import REPO
 

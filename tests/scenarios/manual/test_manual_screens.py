@@ -4,7 +4,7 @@ import re
 
 from pve_corosync import render
 from pve_corosync.diagnosis import next_outage
-from pve_corosync.render.about_screen import TASKS
+from pve_corosync.render.master_screens import TASKS
 from pve_corosync.render.tables import CHECK_LABELS
 from pve_corosync.verification.checklist import ITEMS
 

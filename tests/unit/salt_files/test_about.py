@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pve_corosync
 from pve_corosync import render
 from pve_corosync.adapters import installation, lookup
-from pve_corosync.render import about_screen, wrapping
+from pve_corosync.render import master_screens, wrapping
 
 REPO = pathlib.Path(__file__).resolve().parents[3]
 ANSWERS = {
@@ -25,7 +25,7 @@ def test_every_command_that_a_person_types_is_listed():
             marks = [getattr(mark, "id", "") for mark in getattr(node, "decorator_list", ())]
             if "public" in marks and "internal" not in marks:
                 offered.add(node.name)
-    listed = " ".join(about_screen.TASKS.values()).split()
+    listed = " ".join(master_screens.TASKS.values()).split()
     assert len(offered) > 20 and sorted(listed) == sorted(offered - {"about", "watch_look"})
 
 

@@ -1,8 +1,8 @@
-"""The screen of ``corosync.about``. Pure."""
+"""Screens about the master: ``corosync.about``, and its setup and removal. Pure."""
 
 from __future__ import annotations
 
-from pve_corosync.render.screen_blocks import Block
+from pve_corosync.render.screen_blocks import Block, format_findings, format_next_steps, format_verdict
 from pve_corosync.render.wrapping import wrap_text
 from pve_corosync.report import Report
 
@@ -19,6 +19,20 @@ TASKS = {
 #: the labels for the reasons why a node reported no version.
 PROBLEM_LABELS = {"unreachable": "unreachable", "old": "not synced", "error": "error"}
 INDENT = 21
+
+
+def format_setup(report: Report) -> list[Block]:
+    """Show the result, the findings with their lines to copy, each cluster's fault, and the next steps."""
+    blocks = [wrap_text(report["summary"])]
+    # List the setup's actions only after a dry run or a failure. Otherwise the progress output has listed
+    # them.
+    if report["result"] in ("test", "failed"):
+        for row in report["done"]:
+            blocks[0] += wrap_text(row["text"], "    ", "  ")
+    for item in report["findings"]:
+        blocks += [format_findings({"findings": [item]}), item["data"].get("lines", [])]
+    blocks += map(format_verdict, report.get("verdicts", {}).values())
+    return [*blocks, format_next_steps(report)]
 
 
 def format_about(report: Report) -> list[Block]:
