@@ -1,7 +1,7 @@
 # ruff: noqa: E501
 """The keys of the `corosync` pillar, as a table.
 
-Each row is a key: name | kind | range | default | description. ``validation.Reading._KIND`` reads a kind.
+Each row is a key: name | kind | range | default | description. Each kind names a method of ``validation.Reading``.
 A default that is a number or one word in backquotes is a value, ``none`` is None, and ``needed`` marks a
 required key. Other defaults are prose for docs/pillar.md, which has the same rows
 (``python3 scripts/make_rules.py``). A section's heading also gives the finding code for an invalid value.

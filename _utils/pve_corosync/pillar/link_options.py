@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, TypedDict
 
-from pve_corosync.addresses import canonical
 from pve_corosync.findings import Finding, found
 from pve_corosync.texts import parse_integer
 
@@ -160,19 +159,3 @@ def rank_links(options: Mapping[int, Mapping[str, Any]]) -> list[int]:
     :param options: ``{link: {corosync.conf key: value}}``.
     """
     return sorted(options, key=lambda number: (-get_priority(options[number]), number))
-
-
-def shared_sockets(links: dict) -> list[tuple]:
-    """Return the links that would bind one socket: ``[(first, link, port, node, address)]``, a link once.
-
-    :param links: ``{number: {"options": {corosync.conf key: text}, "addresses": {node: address}}}``.
-    """
-    seen: dict = {}
-    out: dict = {}
-    for number, link in sorted(links.items()):
-        used = port(number, link["options"])
-        for node, address in link["addresses"].items():
-            first = seen.setdefault((node, canonical(address), used), number)
-            if first != number:
-                out.setdefault(number, (first, number, used, node, address))
-    return list(out.values())

@@ -155,7 +155,9 @@ class Reading:
                 self.add(code, f"{place}:{key}", key, ", ".join(known), case, words, key=str(key))
 
     def section(self, given: dict, place: str, section: str, good: dict[str, Any]) -> dict[str, Any]:
-        """Read the keys of a section in the order of the table, each by the method ``_KIND`` of its kind.
+        """Read the keys of a section in the order of the table, each by the method named after its kind.
+
+        A key of the kind ``number`` is read by :meth:`_number`, and so on.
 
         :param good: takes the values; what it holds already counts for a key that is not given.
         """
@@ -381,7 +383,8 @@ class Reading:
                 good.setdefault(number, row)
         if good and 0 not in good:
             self.add("ring0-missing", place, sorted(good), "link 0 and up to seven more")
-        self._across_links(good, place)
+        self._each_network_once(good, place)
+        self._each_socket_once(good, place)
         return dict(sorted(good.items()))
 
     def _link(self, link: Any, place: str) -> dict[str, Any]:
@@ -400,10 +403,8 @@ class Reading:
         self.findings += wrong
         return {} if errors(wrong) else options
 
-    def _across_links(self, links: dict[int, dict], place: str) -> None:
+    def _each_network_once(self, links: dict[int, dict], place: str) -> None:
         networks: dict[str, str] = {}
-        nodes = self.cluster["nodes"]
-        rows = {}
         for number, link in links.items():
             here = f"{place}:{number}"
             network = link["network"]
@@ -413,14 +414,22 @@ class Reading:
                 self.add(
                     "network-twice", f"{here}:network", network, "each network once", "", words, value=network
                 )
-            own = {name: node["addresses"].get(network) for name, node in nodes.items()}
-            own = {name: address for name, address in own.items() if address}
-            rows[number] = {"options": link["options"], "addresses": own}
-        for one, number, port, node, address in link_options.shared_sockets(rows):
+
+    def _each_socket_once(self, links: dict[int, dict], place: str) -> None:
+        """Report each link that would bind the socket of a link with a lower number."""
+        allowed = "each port once on an address; the default is 5405 + link number"
+        networks = networks_of(self.cluster)
+        seen: dict[tuple, int] = {}
+        reported = set()
+        for number, link in sorted(links.items()):
             here = f"{place}:{number}"
-            allowed = "each port once on an address; the default is 5405 + link number"
-            words = {"here": here, "other": f"{place}:{one}", "address": address, "node": node}
-            self.add("option-port-shared", f"{here}:port", port, allowed, "", words, value=port)
+            port = link_options.port(number, link["options"])
+            for node, address in networks.get(link["network"], {}).items():
+                first = seen.setdefault((node, address, port), number)
+                if first != number and number not in reported:
+                    reported.add(number)
+                    words = {"here": here, "other": f"{place}:{first}", "address": address, "node": node}
+                    self.add("option-port-shared", f"{here}:port", port, allowed, "", words, value=port)
 
     def ping_timeouts(self) -> None:
         """Report links whose timers would keep Corosync from starting (``conf.startup_settings``), and take
