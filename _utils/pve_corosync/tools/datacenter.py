@@ -45,7 +45,8 @@ def settings(text: str) -> dict[str, dict]:
 
 def find_line(text: str, key: str) -> re.Match[str] | None:
     """Return the line of a key that counts, which is the last one; its group 1 is the value."""
-    return [None, *re.finditer(rf"(?m)^[ \t]*{key}:(.*)$", text)][-1]
+    lines = list(re.finditer(rf"(?m)^[ \t]*{key}:(.*)$", text))
+    return lines[-1] if lines else None
 
 
 def parse_value(value: str) -> dict[str, str]:
@@ -92,7 +93,7 @@ def where_data_goes(settings: dict, interfaces: dict) -> tuple[dict, list[Findin
         try:
             wanted = ipaddress.ip_network(network, strict=False)
             there = sorted(str(address) for address in own if address in wanted)
-            code = "datacenter-network-several" if there else "datacenter-network-none"
+            code = "datacenter-network-several" if there else "datacenter-network-none"  # unless exactly one
         except ValueError as exc:
             code = "datacenter-network-bad"
             error = exc
