@@ -255,7 +255,7 @@ def _build_adoption_step(
     added = sorted(set(links) - set(local_node.nodelist[name]["addresses"]))
     summary = format_message("take-file/links" if added else "take-file", node=source, links=added)
     names = {number: networks.get(link["addresses"].get(name), "?") for number, link in links.items()}
-    return Step("local", version, text, summary, links=names, add=added, cost=format_message("no-more-loss"))
+    return Step("local", version, text, summary, links=names, add=added, cost=format_message("cost/outage"))
 
 
 def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict | None:

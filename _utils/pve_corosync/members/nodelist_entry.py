@@ -204,7 +204,7 @@ def plan_local_change(doc: conf.Document, text: str, nodes: list[str], cluster: 
         wait=Wait(quorate=True, writable=True),
         starts_from=cluster.digests,
     )
-    publish = replace(step, act="publish", text=format_message("publish-file"), number=2)
+    publish = replace(step, act="publish", text=format_message("step/publish"), number=2)
     nodeids = {cluster.node(name).nodeid for name in nodes}
     if all(cluster.node(name).members <= nodeids for name in nodes):
         return [step, publish]

@@ -81,7 +81,7 @@ def check_members(view: Topology, active_layouts: list[str]) -> list[Finding]:
     if lost:
         reasons = [format_message("device-read-only", nodes=lost)]
         if silent:
-            reasons.insert(0, format_message("device-away", nodes=silent))
+            reasons.insert(0, format_message("unheard", nodes=silent))
         return [found("device-not-whole", nodes=[*silent, *lost], words={"why": reasons})]
     if view.members and 2 * sum(view.votes[name] for name in view.members) <= sum(view.votes.values()):
         returned = [name for name in view.unseen_members if name not in silent]

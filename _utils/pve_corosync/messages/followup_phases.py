@@ -83,7 +83,6 @@ move-refused/subnet | {users} cannot return to `network={subnet}` in datacenter.
 move-refused/silent | {users} cannot move: {node} gets no answer from {new:or}. Repair that network, or add {add:force=primary-dead}
 move-refused/ssh | {users} cannot move: {node} gets no answer from SSH at {new:or}. If that network is up, a firewall drops SSH, perhaps your hoster's. Admit SSH between the nodes there, or repair the network that has failed
 move-refused/firewall | {users} cannot move: {node} gets no answer from SSH at {new:or}. If that network is up, Proxmox VE's firewall or your hoster's drops SSH. Admit SSH between the nodes there (the state corosync.firewall does that in Proxmox VE's), or repair the network that has failed
-move-refused/names | the node names
 move-refused/unknown | {users} cannot move: {node} cannot test {subnet}, which the pillar does not list for it. Add that network to the pillar, or add {add:force=primary-dead}
 data-network/replaced/test | ; would move replication and migration off {networks} in datacenter.cfg
 data-network/restored/test | ; would move replication and migration back to {networks} in datacenter.cfg

@@ -75,7 +75,6 @@ quorate-part/done | the nodes with quorum are done already
 part-failed | {summary}: failed
 take-file | take the file of {node}
 take-file/links | take the file of {node}: add link {links}
-no-more-loss | nothing more is lost
 start-pmxcfs | start pve-cluster without Corosync
 start-pmxcfs/test | would start pve-cluster without Corosync, ask the other nodes for their file, and start Corosync with it if that is safe
 start-own | start corosync with the file that the other nodes run

@@ -141,5 +141,4 @@ take-out/open | {nodes:and} {nodes:does|do} not have quorum and the new file wit
 take-out/no-member | {node} is not a member; {others:and} {others:has|have} quorum
 take-out/done | {node} was removed; {others:and} {others:has|have} quorum
 take-out/done-both | {node} and the quorum device were removed; {others:and} {others:has|have} quorum. Once a node has replaced it, set corosync:device again
-publish-file | copy the new file to /etc/pve/corosync.conf
 """  # noqa: E501

@@ -43,7 +43,6 @@ device-arbiter/namesake | the arbiter {host} serves another cluster that is call
 
 # phrases
 device-by-hand | on {nodes:and}: apt install corosync-qdevice; then on {nodes[0]}: ssh-copy-id -i /root/.ssh/id_rsa root@{host} && ssh -o BatchMode=yes root@{host} corosync-qnetd-tool -s && pvecm qdevice remove && pvecm qdevice setup {host}
-device-away | {nodes:and} {nodes:does|do} not answer
 device-read-only | {nodes:and} {nodes:has|have} no quorum, or cannot write to /etc/pve
 votes-of | {total} of {expected}
 

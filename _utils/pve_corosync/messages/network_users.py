@@ -9,6 +9,7 @@ user/replication | replication
 user/ceph | Ceph
 user/ceph-storages | Ceph ({storages:storage|storages} {storages})
 user/storage | the storage {storage}
+user/storages | the {storages:storage|storages} {storages}
 user/iscsi-storage | the storage {storage} (unless it has a second path)
 user/arbiter | the arbiter
 users-down | WARNING: {users:and} {users:uses|use} {network}, which is down. No failover can move {users:it|them}: repair {network}.

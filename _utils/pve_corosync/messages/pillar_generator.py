@@ -60,10 +60,6 @@ protect-shared/tunnel | {network} is a tunnel on {nodes:and}. Its service must r
     -> check that a ping over it takes less than 5 ms, or name another network in the pillar
 protect-shared/foreign | on {nodes:and}, the address on {network} comes from DHCP or another program. The link fails if it changes, or is late at a boot
     -> set it in /etc/network/interfaces, or name another network in the pillar
-protect-user/ceph | Ceph
-protect-user/storages | the {storages:storage|storages} {storages}
-protect-user/migration | migration
-protect-user/replication | replication
 adopt-public | layout {layout} prefers the PUBLIC network {network} to {private}, as after a failover by hand. So no failback leaves {network}
     -> unless you want that, edit {layout} in the pillar once {private} works: give link {link} the highest `priority`, and check `primary`. Then: {salt-run:corosync.failback}
 adopt-public/swap |

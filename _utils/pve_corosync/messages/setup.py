@@ -27,7 +27,6 @@ setup-result/already | corosync_master.{name} had nothing to change.
 setup-result/test | corosync_master.{name} would:
 setup-result/refused | corosync_master.{name} was refused, and changed nothing.
 setup-result/failed | corosync_master.{name} did not finish. Correct the error, and run it again. It had got this far:
-setup/do-it | do it: {command}
 setup/again | after the edit: {command}
 setup/apply | read the pillar, then apply it: {command}
 setup/probe | then rehearse the failover: {salt-run:corosync.probe cluster={cluster}}

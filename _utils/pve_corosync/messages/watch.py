@@ -8,7 +8,6 @@ cause/stalls | {cause}; writes stall
 cause/may-stall | {cause}; Corosync is using that network
 cause/fixed-users | {cause} (no failover can move {users:and})
 cause/no-link | some nodes have no link in common
-cause/not-up | {nodes:and} {nodes:does|do} not answer
 cause/change-due | a change is due
 cause/half-way | the move to {layout} was interrupted
 cause/links-only | the links of {layout} are active, the rest of the move is not finished

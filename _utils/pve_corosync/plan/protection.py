@@ -203,7 +203,7 @@ def _explain_choice(
         yield found("protect-public", network=chosen)
     storages = sorted(usage.storages)
     if users := [user for user in BULK_USERS if getattr(usage, user)]:
-        texts = [format_message(f"protect-user/{user}", storages=storages) for user in users]
+        texts = [format_message(f"user/{user}", storages=storages) for user in users]
         yield found("protect-shared", network=chosen, users=users, words={"users": texts, "first": first})
     yield from _check_addresses(cluster, chosen)
 

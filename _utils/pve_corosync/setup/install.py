@@ -249,7 +249,7 @@ class Setup(MasterChange):
         if self.test or has_edit:
             command = f"salt-call --local corosync_master.setup {shlex.quote(self.target)}"
             command += "" if self.protect is None else f" protect={self.protect}"
-            return [format_message("setup/do-it" if self.test else "setup/again", command=command)]
+            return [format_message("next-do-it" if self.test else "setup/again", command=command)]
         # The commands name their cluster, because the master may manage more clusters than the target
         # matches.
         clusters = [cluster.name for cluster in group_clusters(nodes)]

@@ -75,7 +75,7 @@ class Removal(MasterChange):
             return [format_message("setup/uninstall")]
         command = f"salt-call --local corosync_master.remove {shlex.quote(self.target)}"
         command += f" {commands.argument('force', *self.force)}" if self.force else ""
-        return [format_message("setup/do-it", command=command)]
+        return [format_message("next-do-it", command=command)]
 
     def _check_clusters(self, survey: list[NodeSurvey], answers: dict[str, dict]) -> list[str]:
         """Refuse the removal if it would leave something behind that only this project can undo.

@@ -157,7 +157,7 @@ def test_refusal_and_status_say_what_helps_behind_the_hosters_firewall(rent, rem
     world = rent("the hoster's firewall")
     cut_off(world, "pve2")
     note = format_message("dead-link/needs-ssh", network="public", down=["private"])
-    users = format_message("move-refused/names")
+    users = format_message("user/names")
     refusal = format_message("move-refused/ssh", users=users, node="pve1", new=["198.51.100.3"])
 
     (report,) = world.type(FAILOVER)

@@ -66,7 +66,7 @@ class MoveGuard:
         """
         if self.names == wanted:
             return self.check_publication()
-        return self._check(format_message("move-refused/names"), self.names, wanted)
+        return self._check(format_message("user/names"), self.names, wanted)
 
     def list_unanswered(self, addresses: Addresses) -> list[str]:
         """Return the peers behind a router whose SSH port is silent, although their network may be up."""
@@ -89,7 +89,7 @@ class MoveGuard:
         address = self.names.get(self.node)
         if OVERRIDE in self.force or not address or self.published.get(self.node, address) == address:
             return ""
-        users = format_message("move-refused/names")
+        users = format_message("user/names")
         peers = [peer for peer in self.names if peer != self.node and peer not in self.offline]
         answers = self._ping_target(self.names, peers)
         if not any(answers.values()):
