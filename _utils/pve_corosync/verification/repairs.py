@@ -59,8 +59,11 @@ def _advise_on_ha(world: World, node: Node) -> list[str]:
     minion = world.layout.minion(node.name)
     disabled = ha["facts"].get("disabled") or ()
     if stopped := find_missing_units(ha["facts"]):
-        keys = {unit: "by-hand/ha-enable" if unit in disabled else "by-hand/ha-unit" for unit in stopped}
-        return [format_message(key, minion=minion, unit=unit) for unit, key in keys.items()]
+        remedies = []
+        for unit in stopped:
+            key = "by-hand/ha-enable" if unit in disabled else "by-hand/ha-unit"
+            remedies.append(format_message(key, minion=minion, unit=unit))
+        return remedies
     return [format_message("by-hand/ha-arm", minion=world.layout.minion(world.here[0].name))]
 
 
