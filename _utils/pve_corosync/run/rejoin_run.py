@@ -6,7 +6,6 @@ stops waiting if a network fails between the other nodes.
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from typing import Any
 
 from pve_corosync.cluster import response_schemas
@@ -16,7 +15,6 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Report, normalize_report
-from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.code_sync import sync_nodes
 from pve_corosync.run.outage_monitor import OutageMonitor
@@ -30,46 +28,33 @@ _REPORT = {
 }
 
 
-class RejoinRun(Run):
-    """The rejoin of one node.
+def rejoin_node(
+    request: Request, backend: MasterBackend, node: str, is_outdated: bool, **about: Any
+) -> Report:
+    """Have a node rejoin, and return the report.
 
-    :param request: A request for the active layout that skips all nodes without quorum.
-    :param node: The node to rejoin.
+    :param request: A request for the active layout that skips all nodes without quorum. Its other nodes make
+        the test writes that detect an outage.
     :param is_outdated: Whether the node has missed an upgrade. It is then synced first.
+    :param about: Extra fields for the first line of the journal.
     """
+    run = Run(request, backend)
+    with run.recorded(phase=REJOIN_PHASE, **about), OutageMonitor(request, backend).watching():
+        if is_outdated:
+            sync_nodes(backend, [node])
+        answers = backend.call_nodes([node], "corosync.apply", {"rejoin": True}, TIMEOUT_S)
+        if node in backend.gather()[0].with_quorum:
+            run.result = run.ends("done", format_message("watch/rejoined", node=node))
+        else:
+            failure = found("watch-refused", "rejoin", words={"node": node, "why": _explain(node, answers)})
+            run.result = run.ends("failed", failure["text"], failure)
+    return normalize_report(run.report)
 
-    does = "apply"
-    backend: MasterBackend
 
-    def __init__(self, request: Request, backend: MasterBackend, node: str, is_outdated: bool):
-        super().__init__(request, backend)
-        self.node = node
-        self.is_outdated = is_outdated
-
-    def execute(self, members: Collection[str], **about: Any) -> Report:
-        """Have the node rejoin, and return the report.
-
-        :param members: The nodes that have quorum. They make the test writes that detect an outage.
-        :param about: Extra fields for the first line of the journal.
-        """
-        monitor = OutageMonitor(self.request, self.backend, members)
-        with self.recorded(phase=REJOIN_PHASE, **about), monitor.watching():
-            self.result = self._rejoin()
-        return normalize_report(self.report)
-
-    def _rejoin(self) -> Result:
-        if self.is_outdated:
-            sync_nodes(self.backend, [self.node])
-        answers = self.backend.call_nodes([self.node], "corosync.apply", {"rejoin": True}, TIMEOUT_S)
-        if self.node in self.backend.gather()[0].with_quorum:
-            return self.ends("done", format_message("watch/rejoined", node=self.node))
-        failure = found("watch-refused", "rejoin", words={"node": self.node, "why": self._explain(answers)})
-        return self.ends("failed", failure["text"], failure)
-
-    def _explain(self, answers: dict[str, dict]) -> str:
-        """Return why the rejoin has failed, from the node's report or else from Salt's error."""
-        report = response_schemas.checked(answers.get(self.node, {}).get("return"), _REPORT)[0]
-        if not report:
-            return phases.values([self.node], answers)[1].get(self.node, "")
-        reasons = [item["text"] for item in report["findings"] if item["severity"] == "error"]
-        return "; ".join(reasons) or report["summary"]
+def _explain(node: str, answers: dict[str, dict]) -> str:
+    """Return why the rejoin has failed, from the node's report or else from Salt's error."""
+    report = response_schemas.checked(answers.get(node, {}).get("return"), _REPORT)[0]
+    if not report:
+        return phases.values([node], answers)[1].get(node, "")
+    reasons = [item["text"] for item in report["findings"] if item["severity"] == "error"]
+    return "; ".join(reasons) or report["summary"]

@@ -27,7 +27,7 @@ from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import PhaseRow, Report
 from pve_corosync.run.failover import FailoverRun
 from pve_corosync.run.planning import plan_request
-from pve_corosync.run.rejoin_run import RejoinRun
+from pve_corosync.run.rejoin_run import rejoin_node
 from pve_corosync.run.request_commands import format_master_command
 from pve_corosync.run.service_phase import is_reload_owed
 from pve_corosync.run.timer_run import TimerRun
@@ -257,7 +257,7 @@ class WatchAction:
         def run() -> Report:
             with managed.lock():
                 is_outdated = node in list_outdated(self.seen.findings)
-                return RejoinRun(request, managed, node, is_outdated).execute(members, **self.about)
+                return rejoin_node(request, managed, node, is_outdated, **self.about)
 
         ran = salt_master.reported("apply", run, {})
         ok = ran["retcode"] == exit_codes.OK
