@@ -21,10 +21,9 @@ from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.node import watch_timer
 from pve_corosync.pillar import reader
 from pve_corosync.report import Report, add_failure_finding
-from pve_corosync.run.guest_tasks import add_interrupted_guests
-from pve_corosync.run.moved_disks import add_moved_disks
+from pve_corosync.run.guest_disks import add_moved_disks
 from pve_corosync.run.planning import select_active_layout
-from pve_corosync.run.stalled_transfers import add_stalls
+from pve_corosync.run.stalled_transfers import add_interrupted_guests, add_stalls
 from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.texts import lasting
 from pve_corosync.verification.receives import check_receives

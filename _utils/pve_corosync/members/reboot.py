@@ -29,8 +29,8 @@ from pve_corosync.report import ChecklistItem, Report
 from pve_corosync.results import Result
 from pve_corosync.rules.pillar_match import check_cluster
 from pve_corosync.run.backend import MasterBackend, ask_nodes
+from pve_corosync.run.guest_disks import add_moved_disks
 from pve_corosync.run.leftovers import BEGINS_S, BOOT_ID_CALL
-from pve_corosync.run.moved_disks import add_moved_disks
 from pve_corosync.run.outage_monitor import find_outage
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout

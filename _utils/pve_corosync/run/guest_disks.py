@@ -1,4 +1,4 @@
-"""Asks the nodes where the guests' disks are, to find missing disks and their copies."""
+"""Asks the nodes where the guests' disks are, to find missing disks, their copies and failed moves."""
 
 from __future__ import annotations
 
@@ -14,9 +14,12 @@ from pve_corosync.cluster.disk_survey import VOLUMES_SCHEMA, GuestSurvey, NodeVo
 from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, get_storage, list_needs
 from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message
-from pve_corosync.run.backend import MasterBackend, ask_nodes
+from pve_corosync.run.backend import MasterBackend, RunBackend, ask_nodes
 from pve_corosync.tools.ssh import classify_job_error
 from pve_corosync.tools.storage import Pool, Volume, drop_base, get_zpool
+
+#: seconds to wait for the disks of a failed move. It is short, because status also asks in an outage.
+MOVED_WAIT_S = 10.0
 
 
 def _ask(
@@ -121,6 +124,21 @@ def _find_diverged(
             survey = survey_guests(backend, cluster, inventory)
         if copies := survey.find_diverged([*map(drop_base, volumes)], node.name, job["target"]):
             yield name, copies
+
+
+def add_moved_disks(backend: RunBackend, cluster: Cluster, only: str = "") -> Cluster:
+    """Return the cluster with the fact ``moved_disks``. A node without a failed disk move is not called.
+
+    :param only: The one node to ask, as on a console. The default is all.
+    """
+    names = [name for name, node in cluster.answered.items() if node.failed_moves and only in ("", name)]
+    schema = response_schemas.MOVED_DISKS
+    values, errors = ask_nodes(backend, names, "pve_guests.moved_disks", {}, MOVED_WAIT_S, schema)
+    for node in map(cluster.node, names):
+        unknown: dict[str, Any] = {"disks": [], "error": errors.get(node.name)}
+        rows = values.get(node.name, dict.fromkeys(node.failed_moves, unknown))
+        cluster = cluster.with_nodes(node.with_facts(moved_disks=rows))
+    return cluster
 
 
 def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:

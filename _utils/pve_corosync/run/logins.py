@@ -9,19 +9,21 @@ from __future__ import annotations
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.name_move import leaves_failed_network, list_failed_targets
 from pve_corosync.cluster.networks.reach import view_networks
+from pve_corosync.cluster.response_schemas import COUNT
 from pve_corosync.findings import Finding, errors
 from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.run.name_users import check_name_users
 from pve_corosync.run.run import Run
-from pve_corosync.run.ssh_ports import ask_ssh_ports
-from pve_corosync.tools.ssh import classify_login_error, is_refusal
+from pve_corosync.tools.ssh import DEFAULT_PORT, classify_login_error, is_refusal
 from pve_corosync.verification import web_port
 from pve_corosync.verification.ssh_refusal import describe_refusal, lacks_our_rule
 
 #: the seconds within which pve-firewall loads a changed cluster.fw on every node.
 FIREWALL_ROUND_S = 10.0
+#: seconds to wait for a node to name the ports of its SSH.
+PORTS_WAIT_S = 15.0
 
 
 def check_logins(run: Run, observed: Cluster) -> list[Finding]:
@@ -96,6 +98,17 @@ def _check_ssh(run: Run, cluster: Cluster, logins: dict[tuple[str, str], str]) -
         ports = ask_ssh_ports(run, next(iter(by_source)), target, addresses[target])
         findings.append(describe_refusal(cluster, target, addresses, by_source, ports))
     return findings
+
+
+def ask_ssh_ports(run: Run, source: str, target: str, address: str) -> dict[str, int]:
+    """Ask the node ``source`` which ports its SSH would use to reach the node ``target``.
+
+    :returns: ``{"port": the port for address, "current": the port for the address in use now}``. Both are 22
+        if the node gives no valid answer.
+    """
+    call = {"target": target, "address": address}
+    ports = run.ask([source], "pvesr.find_ssh_ports", call, PORTS_WAIT_S, form={"port! current!": COUNT})[0]
+    return ports.get(source, {"port": DEFAULT_PORT, "current": DEFAULT_PORT})
 
 
 def needs_test(run: Run, observed: Cluster) -> bool:

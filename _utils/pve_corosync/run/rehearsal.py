@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks.reach import view_networks
+from pve_corosync.cluster.response_schemas import TEXTS
 from pve_corosync.diagnosis import next_outage, verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.findings import Finding, errors, found
@@ -19,15 +20,17 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import Report, Tested
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.ban_tools import check_ban_tools
 from pve_corosync.run.closed_substitute import suggest_edit
+from pve_corosync.run.logins import ask_ssh_ports
 from pve_corosync.run.name_users import check_name_users
 from pve_corosync.run.phase import Phase, phase
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, judge_stability, measure
-from pve_corosync.run.ssh_ports import ask_ssh_ports
 from pve_corosync.run.survey import complete_facts
 from pve_corosync.verification.ssh_refusal import can_earn_ban, describe_refusal
+
+#: seconds to wait for a node to list its ban tools.
+BAN_TOOLS_S = 15.0
 
 Row = TypeVar("Row")
 
@@ -253,6 +256,24 @@ def _check_publication(run: Phase, nodes: list[str]) -> list[Finding]:
     return [found("address-needs-restart", node=node, reason=why) for node, why in sorted(reasons.items())]
 
 
+def _check_ban_tools(run: Phase, nodes: list[str]) -> list[Finding]:
+    """Return a warning for each ban tool that does not exempt all nodes, with the line that would."""
+    networks = run.request.layout.networks.values()
+    owners = {address: node for row in networks for node, address in row.items()}
+    call = {"owners": owners}
+    answers = run.ask(nodes, "pve_probe.find_ban_tools", call, BAN_TOOLS_S, form={"tools!": TEXTS})[0]
+    exemptions = {
+        "fail2ban": [f"ignoreip = 127.0.0.1/8 ::1 {' '.join(owners)}"],
+        "crowdsec": [f"ip: [{', '.join(owners)}]"],
+        "sshguard": [*owners],
+    }
+    findings = []
+    for tool, lines in exemptions.items():
+        if affected := sorted(node for node, answer in answers.items() if tool in answer["tools"]):
+            findings.append(found("ban-tool", tool, tool=tool, nodes=affected, exemption=lines))
+    return findings
+
+
 def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     """Test the steps' files, SSH, port 8006 and pmxcfs on all nodes, and return the rehearsal's result.
 
@@ -263,7 +284,7 @@ def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
     problems += _check_ssh(run, observed, addresses, staged)
     problems += check_name_users(run, run.request.view(observed), staged)
-    run.add_findings(*_check_publication(run, [*staged]), *check_ban_tools(run, [*staged]))
+    run.add_findings(*_check_publication(run, [*staged]), *_check_ban_tools(run, [*staged]))
     if run.add_problems(problems):
         return run.ends("failed", errors(problems, run.request.force)[0]["text"])
     outlook = verdict.of_request(run.request, observed).get("next") or {}

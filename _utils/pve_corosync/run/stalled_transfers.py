@@ -1,12 +1,13 @@
 """Asks the nodes which transfers hang on a network, and has them end hanging replications and imports.
 
-A *transfer* is a running replication, migration or backup, or the import that receives a disk or a VM.
+A *transfer* is a running replication, migration or backup, or the import that receives a disk or a VM. One
+that was interrupted may have left its guest locked or stopped, so the nodes are asked for those guests too.
 """
 
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.response_schemas import ENDED_STALLS, STALL
+from pve_corosync.cluster.response_schemas import ENDED_STALLS, INTERRUPTED_GUESTS, STALL
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.run.backend import RunBackend, ask_nodes
@@ -31,6 +32,20 @@ def add_stalls(backend: RunBackend, cluster: Cluster, wait_s: float = 0) -> Clus
     for node in map(cluster.node, nodes):
         stalls = values.get(node.name)
         cluster = cluster.with_nodes(node.with_facts(stalls=stalls, stalls_unknown=stalls is None))
+    return cluster
+
+
+def add_interrupted_guests(backend: RunBackend, cluster: Cluster) -> Cluster:
+    """Return the cluster with each node's answer to ``pve_guests.interrupted`` as the fact ``guests``.
+
+    Only nodes that can write to ``/etc/pve`` are asked. Any other node may see outdated locks, and could not
+    remove one.
+    """
+    nodes = [name for name, node in cluster.answered.items() if node.writable]
+    wait = backend.settings["phase_timeout"]
+    answers = ask_nodes(backend, nodes, "pve_guests.interrupted", {}, wait, INTERRUPTED_GUESTS)[0]
+    for name, guests in answers.items():
+        cluster = cluster.with_nodes(cluster.node(name).with_facts(guests=guests))
     return cluster
 
 

@@ -23,10 +23,8 @@ from pve_corosync.plan.request import build_request
 from pve_corosync.report import Report
 from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.guest_disks import add_missing_disks
-from pve_corosync.run.guest_tasks import add_interrupted_guests
-from pve_corosync.run.moved_disks import add_moved_disks
-from pve_corosync.run.stalled_transfers import add_stalls
+from pve_corosync.run.guest_disks import add_missing_disks, add_moved_disks
+from pve_corosync.run.stalled_transfers import add_interrupted_guests, add_stalls
 from pve_corosync.run.survey import Purpose, add_pings, complete_facts, examine_writes, time_writes
 
 #: once status has run for this many seconds, it omits a test write that would only confirm a known fault.

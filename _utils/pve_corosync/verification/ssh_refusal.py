@@ -20,7 +20,7 @@ def describe_refusal(
 
     :param addresses: ``{node: address}`` on the tested network.
     :param errors: ``{node: what its ssh has said}`` of the nodes that did not reach the target.
-    :param ports: The ports that the first of these nodes uses, from ``run.ssh_ports.ask_ssh_ports``.
+    :param ports: The ports that the first of these nodes uses, from ``run.logins.ask_ssh_ports``.
     """
     source, error = next(iter(errors.items()))
     cause = ssh.classify_login_error(error)

@@ -28,7 +28,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.report import Report
 from pve_corosync.run.backend import ask_nodes
-from pve_corosync.run.moved_disks import add_moved_disks
+from pve_corosync.run.guest_disks import add_moved_disks
 from pve_corosync.run.stalled_transfers import WAIT_S
 from pve_corosync.verification.receives import HALF_WRITTEN, MOVE_FAILED, check_receives
 from pve_corosync.watch import mails
