@@ -47,8 +47,6 @@ def close_ports(run: Run, nodes: Sequence[str]) -> bool:
 
     A failure is only a warning, because the cluster needs its link more than these rules.
     """
-    if not nodes:
-        return False
     begun = run.backend.elapsed()
     answers, failures = run.ask(nodes, "pve_firewall.close_ports", {}, CLOSE_S)
     for name, error in failures.items():
@@ -62,7 +60,7 @@ def dismiss_node(run: Run, node: str, members: list[Node]) -> None:
     """Close the members' firewalls to a removed node, whose addresses the hoster may give to others."""
     nodes = [member.name for member in members if member.manages_firewall]
     peers = [row[node] for row in run.request.config.networks.values() if node in row]
-    if not nodes or not peers:
+    if not peers:
         return
     begun = run.backend.elapsed()
     answers, failures = run.ask(nodes, "pve_firewall.dismiss", {"peers": peers}, TIMEOUT_S)
@@ -81,7 +79,7 @@ def open_firewall(run: Run, targets: list[Node], call: dict, text: str) -> None:
     """
     # A Salt job costs half a second, so skip nodes which report that this project manages no rules there.
     nodes = [node.name for node in targets if node.manages_firewall is not False]
-    if not call["networks"] or not nodes:
+    if not call["networks"]:
         return
     begun = run.backend.elapsed()
     answers, failures = run.ask(nodes, "pve_firewall.admit", call, TIMEOUT_S)
