@@ -10,7 +10,7 @@ import contextlib
 import enum
 import math
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any
 
 from pve_corosync.api.errors import RunError
@@ -60,6 +60,7 @@ class NameScope(enum.Enum):
     ALL = enum.auto()
 
 
+@dataclass(eq=False, repr=False)
 class NodeRun(LayoutRun):
     """A run to a layout from one node.
 
@@ -77,45 +78,31 @@ class NodeRun(LayoutRun):
 
     request: NodeRequest
     backend: NodeBackend
+    degraded: bool = False
+    test: bool = False
+    patience: float = 0.0
+    rejoin: bool = False
+    names: NameScope = NameScope.NONE
+    _: KW_ONLY
+    names_on_return: NameScope = NameScope.NONE
+    follows_peer: bool = False
+    only_phase: str = ""
+    keep_backup: bool = False
+    fails_back: bool = False
 
-    def __init__(
-        self,
-        request: NodeRequest,
-        backend: NodeBackend,
-        degraded: bool = False,
-        test: bool = False,
-        patience: float = 0.0,
-        rejoin: bool = False,
-        names: NameScope = NameScope.NONE,
-        *,
-        names_on_return: NameScope = NameScope.NONE,
-        follows_peer: bool = False,
-        only_phase: str = "",
-        keep_backup: bool = False,
-        fails_back: bool = False,
-    ):
-        request = replace(request, console=replace(request.console, moves_names=names is not NameScope.NONE))
-        super().__init__(request, backend)
-        self.node_name = request.node_name
+    def __post_init__(self) -> None:
+        console = replace(self.request.console, moves_names=self.names is not NameScope.NONE)
+        super().__init__(replace(self.request, console=console), self.backend)
+        self.node_name = self.request.node_name
         self.by = f"corosync.apply on {self.node_name}"
-        self.degraded = degraded
-        self.test = test
-        self.patience = patience
-        self.rejoin = rejoin
-        self.names = names
-        self.names_on_return = names_on_return
-        self.follows_peer = follows_peer
-        self.only_phase = only_phase
         self.starts_from_failover = False
-        self.keep_backup = keep_backup
-        self.fails_back = fails_back
         #: the layout that the run has chosen because its command names none, and the record at that time.
         self.choice: LayoutChoice | None = None
         self.record_at_choice: LayoutRecord | None = None
         self.wanted: str | None = None  #: the configured layout; None for the pillar's
         self.report.update({"node": self.node_name, "steps": [], "diffs": {}, "path": "none"})
         #: no layout was requested, so a node without quorum only rejoins the quorate nodes.
-        self.rejoin_only = not (request.named_layout or degraded or fails_back)
+        self.rejoin_only = not (self.request.named_layout or self.degraded or self.fails_back)
         #: replaces the verdict on the cluster if the run knows the next step; {} if a finding names it.
         self.verdict: Verdict | None = None
         #: the run ended with this node among the quorate nodes, and changed no layout.
