@@ -11,7 +11,7 @@ one. One loop therefore runs all phases, and decides after each phase how to go 
 2. It examines the networks if a later phase has failed. A run that may switch its layout also does so after a
    failed link change, and after its first link change if it has chosen the layout itself. A wrong choice is
    then corrected before the names move.
-3. It asks :mod:`.failover_decision` whether to continue, switch to another layout, roll back or stop.
+3. It decides by the phase's outcome whether to roll back, switch to another layout, stop or continue.
 4. It acts on that decision. A switch (:mod:`.layout_choice`) starts again with the links. A rollback
    (:mod:`.rollback`) repeats the phases up to the services for the previous layout, and ends the run.
 
@@ -47,8 +47,7 @@ from pve_corosync.run.apply import BACK, NEXT
 from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.code_sync import must_sync_first, sync_nodes
 from pve_corosync.run.fact_cache import FactCache, Freshness
-from pve_corosync.run.failover_decision import Action, PhaseOutcome, decide_next
-from pve_corosync.run.failover_phases import CHECKLIST, LINKS, PHASES, FailoverPhase, PhaseInput
+from pve_corosync.run.failover_phases import CHECKLIST, LINKS, PHASES, FailoverPhase, PhaseInput, PhaseOutcome
 from pve_corosync.run.layout_choice import LayoutChoice, choose_next_layout, choose_tested_layout
 from pve_corosync.run.link_ports import close_ports, list_unprotected
 from pve_corosync.run.outage_monitor import OutageMonitor, find_outage, observe_networks
@@ -151,18 +150,17 @@ class FailoverRun:
             if not self._is_due(phase):
                 continue
             outcome = self._examine(self._run_phase(phase, self._build_input()))
-            match decide_next(outcome):
-                case Action.CONTINUE:
-                    self._record(outcome)
-                case LayoutChoice() as choice:
-                    self._switch_layout(outcome, choice)
-                    pending = self._list_phases_to_repeat(pending)
-                case RollbackTarget() as target:
-                    self._stop(self._roll_back(outcome, target))
-                    return False
-                case Action.STOP:
-                    self._stop(outcome)
-                    return False
+            if outcome.origin:
+                self._stop(self._roll_back(outcome, outcome.origin))
+                return False
+            if outcome.alternative:
+                self._switch_layout(outcome, outcome.alternative)
+                pending = self._list_phases_to_repeat(pending)
+            elif outcome.stops_run:
+                self._stop(outcome)
+                return False
+            else:
+                self._record(outcome)
         return True
 
     # -- running a phase -------------------------------------------------------------------------------------
@@ -259,7 +257,7 @@ class FailoverRun:
         self._adopt_layout(choice)
 
     def _examine(self, outcome: PhaseOutcome) -> PhaseOutcome:
-        """Return a phase's outcome, plus any outage or layout to switch to, for ``decide_next``."""
+        """Return a phase's outcome, plus any outage, target to roll back to or layout to switch to."""
         if outcome.phase is LINKS:
             return self._examine_links(outcome)
         return self._examine_failure(outcome) if outcome.has_failed else outcome

@@ -1,4 +1,4 @@
-"""The phases of a failover or failback, in order. :mod:`.failover` runs them."""
+"""The phases of a failover or failback, in order, and their outcomes. :mod:`.failover` runs them."""
 
 from __future__ import annotations
 
@@ -9,10 +9,13 @@ from typing import Any
 from pve_corosync.plan import phases
 from pve_corosync.plan.backup_choice import BackupPolicy
 from pve_corosync.plan.request import Request
+from pve_corosync.plan.rollback_target import RollbackTarget
 from pve_corosync.report import Report
 from pve_corosync.run import certificate_phase, checks, name_phase, replication_phase, service_phase
 from pve_corosync.run.apply import LAST, apply
 from pve_corosync.run.fact_cache import FactCache, Freshness
+from pve_corosync.run.layout_choice import LayoutChoice
+from pve_corosync.run.run import Outage
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -54,6 +57,38 @@ class FailoverPhase:
     def row(self) -> str:
         """The name of the phase's row in the report."""
         return phases.PHASES[self.key]
+
+
+@dataclass(frozen=True)
+class PhaseOutcome:
+    """The report of a phase, and what the run has found out about the networks after that phase."""
+
+    phase: FailoverPhase
+    report: Report
+    #: the outage that has made a phase after the link change fail; None if none was found, and always for the
+    #: link change itself.
+    outage: Outage | None = None
+    #: whether the network to which the run is moving, and which the write guards protect, has failed.
+    has_relapsed: bool = False
+    #: the layout and pillar to roll back to; None unless ``has_relapsed`` is set and the write guards have
+    #: stored them.
+    origin: RollbackTarget | None = None
+    #: a better layout to switch to, if the run's layout does not help and the run may switch. Never set
+    #: together with ``has_relapsed``.
+    alternative: LayoutChoice | None = None
+
+    @property
+    def has_failed(self) -> bool:
+        return bool(self.report["retcode"])
+
+    @property
+    def has_lost_network(self) -> bool:
+        return self.has_relapsed or self.outage is not None
+
+    @property
+    def stops_run(self) -> bool:
+        """Whether the run cannot go on to the next phase with its layout."""
+        return self.has_lost_network or (self.has_failed and self.phase.is_essential)
 
 
 def _change_links(given: PhaseInput) -> Report:

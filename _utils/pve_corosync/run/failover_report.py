@@ -20,8 +20,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.plan.rollback_target import RollbackTarget
 from pve_corosync.report import DoneRow, PastRun, PhaseRow, Report
 from pve_corosync.rules import all_rules
-from pve_corosync.run.failover_decision import PhaseOutcome
-from pve_corosync.run.failover_phases import CHECKLIST, LINKS, PHASES
+from pve_corosync.run.failover_phases import CHECKLIST, LINKS, PHASES, PhaseOutcome
 from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.rollback import describe_rollback
 

@@ -8,8 +8,7 @@ from pve_corosync.plan.rollback_target import RollbackTarget
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import failover, failover_report
 from pve_corosync.run.fact_cache import FactCache, Freshness
-from pve_corosync.run.failover_decision import Action, PhaseOutcome, decide_next
-from pve_corosync.run.failover_phases import PHASES
+from pve_corosync.run.failover_phases import PHASES, PhaseOutcome
 from pve_corosync.run.layout_choice import LayoutChoice
 from pve_corosync.run.phase import phase as as_phase
 from pve_corosync.run.run import Outage
@@ -25,24 +24,36 @@ ORIGIN = RollbackTarget(None, "degraded", True)
 @pytest.mark.parametrize(
     ("title", "retcode", "found", "decision"),
     [
-        *((title, 0, {}, Action.CONTINUE) for title in BY_TITLE),
-        ("links", 1, {}, Action.STOP),
+        *((title, 0, {}, "continue") for title in BY_TITLE),
+        ("links", 1, {}, "stop"),
         ("links", 1, {"alternative": OTHER}, OTHER),
         ("links", 0, {"alternative": OTHER}, OTHER),
-        ("primary network", 1, {}, Action.STOP),
-        ("certificates", 1, {}, Action.CONTINUE),
-        ("services", 1, {}, Action.CONTINUE),
-        ("replication", 1, {}, Action.CONTINUE),
-        ("backup link", 1, {}, Action.STOP),
-        ("replication", 1, {"outage": OUTAGE}, Action.STOP),
+        ("primary network", 1, {}, "stop"),
+        ("certificates", 1, {}, "continue"),
+        ("services", 1, {}, "continue"),
+        ("replication", 1, {}, "continue"),
+        ("backup link", 1, {}, "stop"),
+        ("replication", 1, {"outage": OUTAGE}, "stop"),
         ("replication", 1, {"outage": OUTAGE, "alternative": OTHER}, OTHER),
-        ("certificates", 1, {"has_relapsed": True}, Action.STOP),
+        ("certificates", 1, {"has_relapsed": True}, "stop"),
         ("certificates", 1, {"has_relapsed": True, "origin": ORIGIN}, ORIGIN),
         ("services", 1, {"has_relapsed": True, "origin": ORIGIN, "alternative": OTHER}, ORIGIN),
     ],
 )
 def test_the_decision_after_a_phase_follows_its_outcome(title, retcode, found, decision):
-    assert decide_next(PhaseOutcome(BY_TITLE[title], {"retcode": retcode}, **found)) is decision
+    outcome = PhaseOutcome(BY_TITLE[title], {"retcode": retcode}, **found)
+    backend = cluster()
+    run = failover.FailoverRun(backend.request, backend, ProgressScreen(print, backend.elapsed), "")
+    decisions = []
+    run._is_due = lambda _phase: True
+    run._run_phase = run._examine = lambda *_given: outcome
+    run._list_phases_to_repeat = lambda pending: pending
+    run._record = lambda _outcome: decisions.append("continue")
+    run._switch_layout = lambda _outcome, choice: decisions.append(choice)
+    run._roll_back = lambda _outcome, target: target
+    run._stop = lambda last: decisions.append("stop" if last is outcome else last)
+    assert run._run_phases([outcome.phase]) == (decision in ("continue", OTHER))
+    assert decisions == [decision]
 
 
 @pytest.mark.parametrize("is_orchestrated", [False, True])
