@@ -91,6 +91,10 @@ class BaselineGuard:
             NOTED, node=node, working=dump_baseline(self.baseline), unchecked=sorted(self.unchecked)
         )
 
+    def list_storages(self, node: str) -> list[str]:
+        """Return the names of a node's storages that are active in the baseline."""
+        return sorted(row.name for row in self.baseline if (row.kind, row.node) == ("storage", node))
+
     def demand(self, node: str, kinds: Collection[Kind] = EVERYTHING) -> None:
         """Wait until the resources of the given kinds that worked before the reboot work again.
 

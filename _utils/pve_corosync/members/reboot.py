@@ -223,7 +223,8 @@ def reboot(
                     readiness = _prepare_node(run, node, previous[node], maintenance, changes, baseline)
                     if readiness.find_blockers(request.force):
                         return _report_readiness(run, {node: readiness}, rebooted=nodes[:number])
-                    prior, error = _start_reboot(run, node, patience, maintenance, changes)
+                    storages = baseline.list_storages(node)
+                    prior, error = _start_reboot(run, node, storages, patience, maintenance, changes)
                 try:
                     _wait_for_boot(run, node, prior, patience, error)
                 except NotRebooted:
@@ -399,7 +400,7 @@ def _report_readiness(
 
 
 def _start_reboot(
-    run: Procedure, node: str, patience: float, may_disarm: bool, changes: RebootChanges
+    run: Procedure, node: str, storages: list[str], patience: float, may_disarm: bool, changes: RebootChanges
 ) -> tuple[PriorState, str]:
     """Start a node's reboot; return its prior state, and the error of the call if there was one.
 
@@ -419,6 +420,7 @@ def _start_reboot(
         "where": failed_items,
         "maintenance": node in changes.maintenance,
         "ceph": daemons,
+        "storages": storages,
         "noout": osds,
     }
     run.backend.write_journal(REBOOT_BEGINS, node=node, boot=boot, **details)
