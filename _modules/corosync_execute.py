@@ -435,30 +435,3 @@ def step_back(request: Text) -> dict:
     if order.get("txn"):
         finish(order["txn"])
     return order
-
-
-# ---- after the links ----
-
-
-@internal
-@public
-def refresh_services(always: Flag = False) -> dict:
-    """Reload pve-firewall, and pveproxy for a new certificate, if such a reload is due.
-
-    :param always: Reload pve-firewall, pvestatd, pvedaemon and pveproxy, even if no reload is due.
-
-    Returns ``{"due": text, "done": as pve_node.reload_services | None}``; raises if a reload is to be done
-    without quorum, or if it fails for a service.
-    """
-    due = __salt__["pve_node.services_due"]()
-    if not due and not always:
-        return {"due": "", "done": None}
-    if reason := __salt__["pmxcfs.why_not"]():
-        raise CommandExecutionError(f"{reason}; the services are reloaded only with a writable /etc/pve")
-    done = __salt__["pve_node.reload_services"](everything=always)
-    if done["failed"]:
-        failed = "; ".join(
-            f"{name}: {done['services'][name]['why'] or 'does not run'}" for name in done["failed"]
-        )
-        raise CommandExecutionError(f"{failed}: see systemctl status {' '.join(done['failed'])}")
-    return {"due": due or "asked for", "done": done}

@@ -1,6 +1,5 @@
 """
-Highstate's checks on a node: whether anything needs to change, whether to fail back, and the authkey's mode.
-Also its journal.
+Highstate's checks on a node: whether anything needs to change, and whether to fail back. Also its journal.
 
 Part of the execution module ``corosync``.
 
@@ -9,8 +8,6 @@ Part of the execution module ``corosync``.
 .. versionadded:: 0.1.0
 """
 
-import os
-import stat
 from typing import TYPE_CHECKING
 
 from pve_corosync.node.upgrade import renew
@@ -20,20 +17,16 @@ renew(globals())
 from pve_corosync.adapters import node_journal, salt_minion
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
-from pve_corosync.api.arguments import Count, Data, Flag, Name, Path, SomeNames
+from pve_corosync.api.arguments import Count, Data, Flag, Name, SomeNames
 from pve_corosync.api.public_function import internal
 from pve_corosync.highstate import auto_failback, noop_check
 from pve_corosync.masterless.minion import LocalMinion
-from pve_corosync.node import files
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __grains__, __opts__, __pillar__, __salt__
 
 __virtualname__ = "corosync"
-
-#: file mode of the authkey.
-AUTHKEY_MODE = 0o400
 
 
 def __virtual__() -> str | tuple[bool, str]:
@@ -116,41 +109,3 @@ def read_journals(run: Name | None = None, last: Count = 10) -> list[node_journa
 def count_masters() -> int:
     """Return how many masters this minion is configured with, for the state ``corosync.minion``."""
     return len(salt_minion.list_masters(__opts__))
-
-
-@internal
-@public
-def secure_authkey(path: Path = "/etc/corosync/authkey", test: Flag = False) -> dict:
-    """Set the authkey to mode 0400 and owner root:root, and return the changes. The key is not read.
-
-    :param path: The key file.
-    :param test: Only report what would change.
-
-    Returns ``{"changes": {"mode": {"old", "new"}, "owner": {"old", "new"}}}``. Raises CommandExecutionError
-    if the file does not exist, or if the change has no effect.
-    """
-    real = files.path(path)
-    changes = _find_permission_changes(real)
-    if changes and not test:
-        os.chown(real, 0, 0)
-        os.chmod(real, AUTHKEY_MODE)
-        if remaining := _find_permission_changes(real):
-            raise CommandExecutionError(
-                f"{path} did not take {', '.join(remaining)}: is the file system read-only?"
-            )
-    return {"changes": changes}
-
-
-def _find_permission_changes(path: str) -> dict:
-    try:
-        status = os.lstat(path)
-    except OSError as exc:
-        raise CommandExecutionError(f"{path}: {exc.strerror}; a join brings it: pvecm add") from exc
-    if not stat.S_ISREG(status.st_mode):
-        raise CommandExecutionError(f"{path} is no regular file: look at it by hand")
-    changes = {}
-    if stat.S_IMODE(status.st_mode) != AUTHKEY_MODE:
-        changes["mode"] = {"old": f"{stat.S_IMODE(status.st_mode):04o}", "new": f"{AUTHKEY_MODE:04o}"}
-    if (status.st_uid, status.st_gid) != (0, 0):
-        changes["owner"] = {"old": f"{status.st_uid}:{status.st_gid}", "new": "0:0"}
-    return changes

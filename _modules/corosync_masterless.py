@@ -38,14 +38,14 @@ from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.api.public_function import internal
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
-from pve_corosync.masterless import backend, rollback_timer
+from pve_corosync.masterless import backend
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.masterless.lasting_failover import FailoverKeepingRun
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NameScope, NodeRun
 from pve_corosync.masterless.status import build_status
-from pve_corosync.node.runs import Txn, Txns
+from pve_corosync.node.runs import Txns
 from pve_corosync.pillar import last_good, reader
 from pve_corosync.report import Report
 from salt.exceptions import CommandExecutionError, SaltInvocationError
@@ -351,19 +351,6 @@ def follow_phase(request: Text) -> Report:
         phase = given["phase"]
     build_run = partial(NodeRun, names=NameScope.OWN, follows_peer=True, only_phase=phase)
     return _run(build_run, call, pillar, wait=LOCK_WAIT)
-
-
-@internal
-@public
-def go_back(txn: Txn) -> Report | None:
-    """Restore the layout from before a run that is lost or was not confirmed; the rollback timer calls this.
-
-    :param txn: The ID of the run, which has armed the timer in ``corosync.stage``.
-
-    Waits as long as the run may still continue. Returns the report of ``corosync.apply``, or None if no
-    rollback was needed.
-    """
-    return rollback_timer.roll_back_when_due(__salt__, txn, retry_on=CommandExecutionError)
 
 
 def _run(

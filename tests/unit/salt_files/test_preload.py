@@ -27,8 +27,8 @@ print(json.dumps([name for name in sys.modules if name.startswith("pve_corosync"
 """
 #: the execution modules that a failover and a failback call.
 CALLED = (
-    *("corosync", "corosync_execute", "ha_manager", "pmxcfs"),
-    *("pve_certs", "pve_guests", "pve_node", "pve_probe", "pvesr"),
+    *("corosync", "corosync_execute", "corosync_followup", "ha_manager", "pmxcfs"),
+    *("pve_certs", "pve_guests", "pve_node", "pve_node_services", "pve_probe", "pvesr"),
 )
 
 
