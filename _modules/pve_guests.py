@@ -91,7 +91,8 @@ def missing_disks(guests: Names | None = None) -> dict:
     Returns ``{"100": {"folder", "disks": [all local volumes], "missing": [volume], "unreadable":
     [storage]}}``. The volumes of an unreadable storage, such as a disabled one, are among the missing ones.
     """
-    texts = dict.fromkeys(guest_inventory.FILES, "") | {guest_inventory.STORAGE: _read_storage_cfg()}
+    storage_cfg = __salt__["pmxcfs.files"]("storage.cfg")["storage.cfg"] or ""
+    texts = dict.fromkeys(guest_inventory.FILES, "") | {guest_inventory.STORAGE: storage_cfg}
     inventory = guest_inventory.build_inventory(_read_own_configs(guests), texts)
     try:
         own = storages.find_volumes(inventory["pools"])
@@ -255,10 +256,6 @@ def _describe_guest(vmid: str) -> guest_inventory.GuestRecord:
     if not guest:
         raise CommandExecutionError(f"the cluster has no guest {vmid}: see /etc/pve/.vmlist")
     return guest
-
-
-def _read_storage_cfg() -> str:
-    return __salt__["pmxcfs.files"]("storage.cfg")["storage.cfg"] or ""
 
 
 def _read_own_configs(vmids: list[str] | None = None) -> dict[tuple[str, str, str], str]:
