@@ -52,13 +52,16 @@ def find_slowest_setting(totem: dict[str, Any], nodes: int) -> str:
     return min(usual, key=lambda key: compute_membership(totem | {key: usual[key]}))
 
 
+def _get_pong_count(options: dict[str, Any]) -> int:
+    return parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
+
+
 def ping_timeout(options: dict[str, Any], token: int) -> int:
     """Return a link's ping timeout: the configured one, else the token timeout divided by the pong count.
 
     :param options: the link's options, with the keys of corosync.conf.
     """
-    pongs = parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
-    return parse_integer(options.get("knet_ping_timeout")) or token // pongs
+    return parse_integer(options.get("knet_ping_timeout")) or token // _get_pong_count(options)
 
 
 class PingTimers(NamedTuple):
@@ -80,8 +83,7 @@ class PingTimers(NamedTuple):
 
 def compute_ping_timers(options: dict[str, Any], token: int) -> PingTimers:
     """Return a link's ping timers; the default interval is half of the default timeout."""
-    pongs = parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
-    interval = parse_integer(options.get("knet_ping_interval")) or token // (2 * pongs)
+    interval = parse_integer(options.get("knet_ping_interval")) or token // (2 * _get_pong_count(options))
     return PingTimers(interval, ping_timeout(options, token))
 
 
@@ -90,9 +92,8 @@ def compute_return_s(options: dict[str, Any], token: int = DEFAULT_TOKEN) -> flo
 
     knet waits for one pong more than ``knet_pong_count``.
     """
-    pongs = parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
     ticks = max(1, math.ceil(compute_ping_timers(options, token).interval / KNET_TICK))
-    return (pongs + 1) * ticks * KNET_TICK / 1000
+    return (_get_pong_count(options) + 1) * ticks * KNET_TICK / 1000
 
 
 def is_slow_to_return(options: dict[str, Any]) -> bool:
@@ -100,7 +101,7 @@ def is_slow_to_return(options: dict[str, Any]) -> bool:
 
     That needs an explicit ``knet_ping_interval``. Without it, a higher count shortens the default interval.
     """
-    has_count = (parse_integer(options.get("knet_pong_count")) or 0) > DEFAULT_PONG_COUNT
+    has_count = _get_pong_count(options) > DEFAULT_PONG_COUNT
     return has_count and "knet_ping_interval" in options and compute_return_s(options) > SLOW_RETURN_S
 
 

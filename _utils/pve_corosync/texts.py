@@ -66,9 +66,7 @@ def parse_integer(value: Any) -> int | None:
     """
     if isinstance(value, bool):
         return None
-    if isinstance(value, int):
-        return int(value)
-    if isinstance(value, str) and value.isascii() and value.isdigit():
+    if isinstance(value, int) or (isinstance(value, str) and value.isascii() and value.isdigit()):
         return int(value)
     return None
 

@@ -54,19 +54,17 @@ def parse(value: Any, now: float | None = None) -> float:
     now = time.time() if now is None else now
     value = restore_clock(value)
     text = value.strip() if isinstance(value, str) else ""
+    times: list[float] = []
     if _DURATION.fullmatch(text):
-        times = [now + convert_duration(text)]
+        times.append(now + convert_duration(text))
     elif clock := _CLOCK.fullmatch(text):
         today = datetime.fromtimestamp(now)
         days = [clock[1]] if clock[1] else [f"{today + timedelta(days):%Y-%m-%d}" for days in (0, 1)]
-        times = []
         for day in days:
             moment = datetime.strptime(f"{day} {clock[2]}", "%Y-%m-%d %H:%M")
             # Consider both readings of the local time, because one hour occurs twice when daylight saving
             # time ends.
             times += [moment.timestamp(), moment.replace(fold=1).timestamp()]
-    else:
-        raise ValueError(value)
     future = [timestamp for timestamp in times if now < timestamp <= now + 366 * UNITS["d"]]
     if not future:
         raise ValueError(value)

@@ -454,13 +454,12 @@ class Reading:
         nodes = self.cluster["nodes"]
         if skip is None:
             return []
+        allowed = ", ".join(sorted(nodes)) or "none"
         if not isinstance(skip, list):
-            allowed = "a list of node names out of " + (", ".join(sorted(nodes)) or "none")
-            self.add("pillar-type", place, skip, allowed, "list")
+            self.add("pillar-type", place, skip, f"a list of node names out of {allowed}", "list")
             return []
         for name in skip:
             if str(name) not in nodes:
-                allowed = ", ".join(sorted(nodes)) or "none"
                 # the name of a node that is gone must not stop a failover
                 severity = "warning" if NODE_NAME.fullmatch(str(name)) else "error"
                 self.add(
