@@ -315,8 +315,7 @@ def _read_state() -> tuple[bytes, dict[str, str | None]]:
     except etc_pve_client.NoAnswer:
         return b"", {}
     text = texts[CLUSTER_FW] or ""
-    members = texts[".members"]
-    if not members:
+    if not (members := texts[".members"]):
         return b"", {}
     rows = pve.pmxcfs_members(members)["nodelist"]
     return text.encode("latin-1"), {name: row["ip"] and ip.canonical(row["ip"]) for name, row in rows.items()}
@@ -334,9 +333,8 @@ def _detect_local_network() -> str | None:
     The firewall accepts SSH and the web interface from that subnet, unless the alias ``local_network`` is
     set. The result is None if the command finds no route to the subnet, as when the interface is down.
     """
-    return firewall_access.parse_local_network(
-        subprocesses.run(["pve-firewall", "localnet"], timeout=5.0).out
-    )
+    result = subprocesses.run(["pve-firewall", "localnet"], timeout=5.0)
+    return firewall_access.parse_local_network(result.out)
 
 
 def _find_subnet(address: str, own_addresses: list[str]) -> str | None:

@@ -8,14 +8,12 @@ once its process has re-executed itself and catches SIGHUP.
 
 from __future__ import annotations
 
-import contextlib
-import fcntl
 import io
-from collections.abc import Iterator
+import math
 from typing import Literal
 
 from pve_corosync.messages import format_message
-from pve_corosync.node import files, packages, subprocesses
+from pve_corosync.node import files, packages, runs, subprocesses
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import system
 from pve_corosync.tools.salt_errors import OWED_ERROR
@@ -48,7 +46,8 @@ def reload_service(name: str, patience: float = TIMEOUT_S) -> Outcome:
     :raises files.Failed: apt or dpkg runs, systemd refused, or the daemon is not back in time.
     """
     try:
-        with _lock(name):
+        # No other job on this node, such as a highstate, may reload the service meanwhile.
+        with runs.locked(f"reload-{name}", wait=math.inf):
             if installers := packages.list_lock_holders():
                 details = format_message("reload-owed", service=name, programs=installers)
                 raise Owed(f"{OWED_ERROR}: {details}")
@@ -67,15 +66,6 @@ def list_workers(name: str) -> set[str]:
     """Return the pids of the children of a service's daemon."""
     pid = _read_unit(name)["pid"]
     return set(_read_process_file(pid, f"task/{pid}/children").split())
-
-
-@contextlib.contextmanager
-def _lock(name: str) -> Iterator[None]:
-    """Hold a lock, so that no other job on this node, such as a highstate, reloads the service meanwhile."""
-    files.ensure_folder(files.path(files.RUN_DIR))
-    with open(files.path(f"{files.RUN_DIR}/reload-{name}.lock"), "ab") as file:
-        fcntl.flock(file, fcntl.LOCK_EX)
-        yield
 
 
 def _wait_until_ready(name: str) -> dict:

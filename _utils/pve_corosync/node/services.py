@@ -65,10 +65,9 @@ def reload(pillar: Any = None, everything: bool = False) -> dict:
         firewall_access.release_expired_entries(pillar)
     units_after = read_units(names)
     for name, entry in report.items():
-        entry["active"] = units_after[name]["active"]
-        entry["pid_kept"] = (
-            bool(units_after[name]["pid"]) and units_after[name]["pid"] == units_before[name]["pid"]
-        )
+        unit = units_after[name]
+        entry["active"] = unit["active"]
+        entry["pid_kept"] = bool(unit["pid"]) and unit["pid"] == units_before[name]["pid"]
     touched = {name: entry for name, entry in report.items() if entry["done"] != "left alone"}
     failed = [name for name, entry in touched.items() if entry["why"] or not entry["active"]]
     if FIREWALL in touched and FIREWALL not in failed:
@@ -172,17 +171,14 @@ def _reload_service(name: str) -> dict:
 
 def _find_reload_obstacle(name: str, unit: dict, unwritable_reason: str) -> str:
     """Return why a service must be left alone, or ""."""
-    reason = ""
     if not unit["loaded"]:
-        reason = "not installed"
-    elif not unit["active"]:
-        reason = f"does not run ({unit['state']})"
-    elif name in DAEMONS and unwritable_reason:
-        reason = f"{unwritable_reason}; a start of pveproxy would block up to 80 s"
-    elif name in DAEMONS and not unit["can_reload"]:
-        reason = "cannot reload, and a restart would kill the tasks that run in it"
-    elif name == "pveproxy" and certificate.is_damaged():
-        reason = (
-            f"/etc/pve/{certificate.get_name()} is empty or damaged, and the service still has the old one"
-        )
-    return reason
+        return "not installed"
+    if not unit["active"]:
+        return f"does not run ({unit['state']})"
+    if name in DAEMONS and unwritable_reason:
+        return f"{unwritable_reason}; a start of pveproxy would block up to 80 s"
+    if name in DAEMONS and not unit["can_reload"]:
+        return "cannot reload, and a restart would kill the tasks that run in it"
+    if name == "pveproxy" and certificate.is_damaged():
+        return f"/etc/pve/{certificate.get_name()} is empty or damaged, and the service still has the old one"
+    return ""
