@@ -1,4 +1,4 @@
-"""Guests as the cluster's files describe them: their disks, replication jobs and HA services. Pure.
+"""Guests as the cluster's files describe them: their disks, needs, replication jobs and HA services. Pure.
 
 Sources: pve-guest-common ``ReplicationConfig.pm``; pve-ha-manager ``select_service_node`` in ``Manager.pm``.
 """

@@ -193,7 +193,7 @@ def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
     :param ends: ``{node: address}`` of the two nodes.
     """
     measured = rate_bursts(list_bursts(cluster, ends))
-    loses_packets = measured.is_unstable if measured else _is_cut(cluster, ends)
+    loses_packets = measured.is_unstable if measured else (_is_cut(cluster, ends) or None)
     has_paused = _has_paused(cluster, ends)
     return find_culprit(Evidence(loses_packets, has_link_failed=True, has_paused=has_paused))
 
