@@ -53,9 +53,8 @@ def _is_vote_presumed(cluster: Cluster, nodes: list[Node]) -> bool:
     because a working arbiter gives none while no membership has half of the nodes.
     """
     votes = cluster.votes()
-    if cluster.view.device.get("net.algorithm") == "lms":
-        return False
-    if any(2 * len(node.members) >= len(votes) for node in nodes):
+    is_lms = cluster.view.device.get("net.algorithm") == "lms"
+    if is_lms or any(2 * len(node.members) >= len(votes) for node in nodes):
         return False
     is_unknown = any(node.quorum.get("qdevice_votes") == 0 and node.reaches_arbiter is None for node in nodes)
     return is_unknown and 2 * sum(votes.get(node.name, 0) for node in nodes) > sum(votes.values())

@@ -83,8 +83,7 @@ def there(cluster: Cluster) -> Iterator[Finding]:
             continue
         lacking = node.lacking("cluster_file")
         if lacking == "empty" or node.in_cluster:
-            words = {"lacking": lacking}
-            yield found("cluster-file-missing", severity="warning", node=name, words=words)
+            yield found("cluster-file-missing", severity="warning", node=name, words={"lacking": lacking})
         else:
             yield found("cluster-file-missing", "in-no-cluster", node=name)
 

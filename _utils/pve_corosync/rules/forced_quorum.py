@@ -95,10 +95,9 @@ def find_forced_quorum(cluster: Cluster, file: View | None = None, starts: bool 
         return found(ENDS_QUORUM, "restart", nodes=members, away=away, setting="wait_for_all")
     if not (setting := _name_setting(node, file)):
         return None
-    cause = format_message("forced-quorum", nodes=members, away=away, setting=setting)
     variant = "edit" if node.conf and _has_quorum(cluster, node.conf, members) else ""
-    words = {"cause": cause, "in_file": in_file(cluster)}
     data: dict[str, Any] = {"nodes": members, "away": away, "setting": setting}
+    words = {"cause": format_message("forced-quorum", **data), "in_file": in_file(cluster)}
     reinstalled = [name for name in away if cluster.presence(name) is Presence.FRESH]
     if variant == "edit" and reinstalled and setting not in DROPPED_BY_JOIN:
         return found(ENDS_QUORUM, "reinstalled", reinstalled=reinstalled, words=words, **data)

@@ -203,9 +203,6 @@ def _is_twin(layout: Layout, recorded: Layout, record: LayoutRecord) -> bool:
 
 def _list_preferred_links(cluster: Cluster, layout: Layout) -> set[int]:
     """Return those of a layout's link numbers that some daemon ranks first."""
-    preferred = set()
-    for node in cluster.answered.values():
-        if node.runs:
-            options = {number: node.interfaces.get(number, {}) for number in layout.links}
-            preferred.update(rank_links(options)[:1])
-    return preferred
+    running = [node for node in cluster.answered.values() if node.runs]
+    options = [{number: node.interfaces.get(number, {}) for number in layout.links} for node in running]
+    return {number for by_link in options for number in rank_links(by_link)[:1]}
