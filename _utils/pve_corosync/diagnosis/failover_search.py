@@ -96,9 +96,8 @@ def search_failover(
         candidates = []
         planner_args = {"force": force, "fast": fast}
         for name in sorted(layouts, key=lambda name: name != first):
-            failover = _plan_with_fewest_skips(
-                cluster.toward(layouts[name], skip, strategy), skippable, inquorate, planner_args, needs_steps
-            )
+            toward_layout = cluster.toward(layouts[name], skip, strategy)
+            failover = _plan_with_fewest_skips(toward_layout, skippable, inquorate, planner_args, needs_steps)
             if failover.layout:
                 candidates.append(failover)
             else:
@@ -164,9 +163,7 @@ def _plan_with_fewest_skips(
         reasons = tuple(Reason(item["code"], item["data"], item) for item in refused)
         first_reasons = first_reasons or reasons
         remaining = skippable - {*cluster.skip}
-        new_skips = {}
-        for reason in reasons:
-            new_skips.update({node: reason for node in _list_nodes_to_skip(reason) if node in remaining})
+        new_skips = {node: why for why in reasons for node in _list_nodes_to_skip(why) if node in remaining}
         if not new_skips:
             break
         skip_reasons |= new_skips

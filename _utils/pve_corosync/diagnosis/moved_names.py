@@ -70,9 +70,8 @@ def check_open_subnets(cluster: Cluster, layouts: dict[str, Layout], wanted: str
     usual = layouts[wanted].primary_addresses
     subnets = set()
     for name, node in cluster.answered.items():
-        is_away = (
-            node.reached and node.reached.layout != wanted and node.published.get(name) != usual.get(name)
-        )
+        has_moved_name = node.published.get(name) != usual.get(name)
+        is_away = node.reached and node.reached.layout != wanted and has_moved_name
         if node.open_subnet and not node.lacks_access_entries and (is_away or wanted == commands.FAILOVER):
             subnets.add(node.open_subnet)
     return [found("firewall-opened", subnets=sorted(subnets))] if subnets else []

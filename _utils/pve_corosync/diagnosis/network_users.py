@@ -36,9 +36,8 @@ def describe_risks(cluster: Cluster) -> list[str]:
     for name, usage in find_usage(cluster).items():
         if usage.ceph or usage.storages:
             fields = {"network": name, "users": list_services(usage), "fixed": list_fixed_users(usage)}
-            lines.append(
-                format_message("users-risk/both" if usage.has_movable_users else "users-risk/fixed", **fields)
-            )
+            key = "users-risk/both" if usage.has_movable_users else "users-risk/fixed"
+            lines.append(format_message(key, **fields))
             if usage.links and len(cluster.layout.links) == 1:
                 users = list_fixed_users(replace(usage, arbiter=False))
                 lines.append(format_message("load/only-link", network=name, users=users))
@@ -95,10 +94,8 @@ def describe_shared_link(cluster: Cluster) -> list[str]:
 def list_users(usage: Usage) -> list[str]:
     """Return all users of a network besides its links, as text."""
     movable = {"names": usage.names, "migration": usage.migration, "replication": usage.replication}
-    return [
-        *(format_message(f"user/{user}") for user, uses in movable.items() if uses),
-        *list_fixed_users(usage),
-    ]
+    users = [format_message(f"user/{user}") for user, uses in movable.items() if uses]
+    return users + list_fixed_users(usage)
 
 
 def list_fixed_users(usage: Usage) -> list[str]:

@@ -26,8 +26,7 @@ def put_receives_first(verdict: Verdict, receives: list[Finding], console: Conso
     """
     if not receives:
         return verdict
-    result = verdict.copy()
-    result["ok"] = False
+    result = verdict | {"ok": False}
     has_remedy = bool(verdict["command"]) if console else "failover" in verdict
     if has_remedy and verdict["kind"] in (*DIRE, "waiting"):
         result["also"] = [*_format_notes(receives), *verdict["also"]]

@@ -90,9 +90,8 @@ def _check_replicas(cluster: Cluster) -> Iterator[Finding]:
 def _check_second_link(cluster: Cluster) -> Iterator[Finding]:
     """Recommend a second link if the layout has only one, and a network of the pillar is suitable."""
     if spares := list_second_links(cluster):
-        yield found(
-            "link-alone", layout=cluster.layout.name, network=spares[0], link=find_free_number(cluster)
-        )
+        number = find_free_number(cluster)
+        yield found("link-alone", layout=cluster.layout.name, network=spares[0], link=number)
 
 
 def _check_link_quality(cluster: Cluster) -> Iterator[Finding]:

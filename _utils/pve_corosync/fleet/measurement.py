@@ -46,9 +46,8 @@ class FleetSurvey:
         nodes = observed.answered.values() if self.is_cut_short else ()
         observed = observed.with_nodes(*(node.with_facts(lacks_exchange=True) for node in nodes))
         if is_unfinished and not reach.view_networks(request.view(observed)).failed:
-            observed = add_exit_facts(
-                request.with_effective_layout(observed), cast(MasterBackend, self), observed
-            )
+            request = request.with_effective_layout(observed)
+            observed = add_exit_facts(request, cast(MasterBackend, self), observed)
         return observed, self.is_cut_short
 
     def call_nodes(self, names: Collection[str], function: str, kwarg: dict, wait: float) -> dict[str, dict]:

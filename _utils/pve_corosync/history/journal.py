@@ -114,9 +114,8 @@ def _find_layout(rows: list[dict]) -> str:
 
 def read_result(lines: list[dict]) -> Result:
     """Return the result of a run that is over, from its journal."""
-    return results.combine_phases(
-        [(row["phase"], row["result"] or BROKEN_OFF) for row in _list_phases(lines)]
-    )
+    outcomes = [(row["phase"], row["result"] or BROKEN_OFF) for row in _list_phases(lines)]
+    return results.combine_phases(outcomes)
 
 
 def is_preview(run: PastRun) -> bool:

@@ -47,9 +47,8 @@ def list_suspects(
         return []
     nodes = find_stalling_minority(seen.diagnosis)
     measured = ((pair, view.measure(name, pair)) for name, pairs in view.disturbing.items() for pair in pairs)
-    lossy = {
-        name for pair, row in measured if row and (row.limit or row.loss >= UNSTABLE_LOSS) for name in pair
-    }
+    lossy_pairs = [pair for pair, row in measured if row and (row.limit or row.loss >= UNSTABLE_LOSS)]
+    lossy = {name for pair in lossy_pairs for name in pair}
     return nodes if lossy.difference(list_spared(state, now)).issuperset(nodes) else []
 
 
