@@ -236,7 +236,6 @@ class LocalBackend(base.BaseBackend):
         """Call a function here, have the other nodes' part of it read, and return ``{node: return
         event}``."""
         own = self.request.node_name
-        answers = {}
         if function == "pve_probe.links":
             return self._test_links(nodes, kwarg, on_response or (lambda name, answer: None))
         if function == "corosync.follow_phase":
@@ -257,8 +256,7 @@ class LocalBackend(base.BaseBackend):
             return self._time_writes(nodes)
         if function == "corosync.ping":
             return self._ping(nodes, kwarg)
-        if own in nodes:
-            answers[own] = self._here(function, kwarg)
+        answers = {own: self._here(function, kwarg)} if own in nodes else {}
         if others := [name for name in nodes if name != own]:
             if address := kwarg.get("rehearsal", {}).get(own):
                 errors = self.sight.peers.log_in_here(others, own, address)

@@ -215,9 +215,7 @@ def _stage_and_execute(run: NodeRun, plan: Plan, nodes: Sequence[str], merge: Me
     """
     earlier_steps = run.acts
     try:
-        if failed := merge.save([run.node_name]):
-            return failed
-        if failed := run.stage_plan(plan, nodes):
+        if failed := merge.save([run.node_name]) or run.stage_plan(plan, nodes):
             return failed
         if plan.path == "planned" and not run.jid.endswith(BACK):
             moves_names = run.keep_backup or run.names is not NameScope.NONE

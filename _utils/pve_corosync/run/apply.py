@@ -277,9 +277,7 @@ def _carry_out(
 def _change_nodes(run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge, ha: HaGuard) -> list[Finding]:
     """Return the findings of the first thing that failed; nothing is done after it."""
     nodes = run.request.nodes
-    if failed := merge.save(nodes):
-        return failed
-    if failed := run.stage_plan(plan, nodes, rollback.describe_for_nodes(plan)):
+    if failed := merge.save(nodes) or run.stage_plan(plan, nodes, rollback.describe_for_nodes(plan)):
         return failed
     if rollback.wanted:
         write_guards.arm_guards(run, plan, rollback.target, run.request.backup is BackupPolicy.KEEP)

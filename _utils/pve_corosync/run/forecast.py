@@ -153,9 +153,8 @@ def _forecast_certificates(run: Run) -> tuple[list[str], str]:
             name for name, row in answers.items() if certificates.needs_host_key(row, name)
         ],
     }
-    return shown, _join(
-        [format_message(key, nodes=nodes) for key, nodes in changes.items() if nodes], unknown
-    )
+    parts = [format_message(key, nodes=nodes) for key, nodes in changes.items() if nodes]
+    return shown, _join(parts, unknown)
 
 
 def _forecast_jobs(run: Run, is_held: bool) -> str:
