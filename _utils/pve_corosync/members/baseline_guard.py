@@ -161,12 +161,11 @@ class BaselineGuard:
 
         If ``kinds`` includes ``service``, the survey also has HA's services and the guests of ``node``.
         """
-        run = self.run
         survey = Survey()
         cluster = self._observe_networks()
         survey.add_networks(cluster)
-        reachable = [name for name in run.request.nodes if name in cluster.answered]
-        for name in run.request.nodes:
+        reachable = [name for name in self.run.request.nodes if name in cluster.answered]
+        for name in self.run.request.nodes:
             if name in reachable:
                 survey.add_interfaces(cluster.node(name))
             else:

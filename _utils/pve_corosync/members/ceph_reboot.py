@@ -58,8 +58,7 @@ def list_daemons(run: Procedure, node: str) -> tuple[list[str], list[str]]:
         if "reboot-unread" not in run.request.force:
             raise Stopped(text)
         run.backend.report_progress(text)
-        return [], []
-    if not survey["configured"]:
+    if survey is None or not survey["configured"]:
         return [], []
     return survey["up"], [name for name in survey["osds"] if name not in survey["noout"]]
 

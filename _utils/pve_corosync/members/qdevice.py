@@ -237,11 +237,10 @@ def _wait_for_votes(run: Procedure, nodes: list[str], condition: Callable[[dict]
 def _finish(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:
     """Return the result of the run, or raise :class:`Stopped` if a node has no quorum."""
     run.report["state"] = state_rows.list_node_states(cluster)
-    nodes = cluster.answered
-    lost = [name for name, node in nodes.items() if not node.quorate]
+    lost = [name for name, node in cluster.answered.items() if not node.quorate]
     if lost:
         raise Stopped(format_message("device-no-quorum", nodes=lost))
-    rows = [node.quorum for node in nodes.values()]
+    rows = [node.quorum for node in cluster.answered.values()]
     votes = {format_message("votes-of", total=row.get("total"), expected=row.get("expected")) for row in rows}
     summary = format_message("device-done", state=text, votes=sorted(votes))
     return run.ends("done" if changed else "already", summary)

@@ -511,8 +511,7 @@ def _check_membership(cluster: Cluster, name: str) -> ChecklistItem:
     Unlike an item of the exit checklist, this item must pass even if it would have failed before the reboot.
     """
     node = cluster.node(name)
-    nodes = cluster.answered.values()
-    others = {other.nodeid for other in nodes if other.quorate}
+    others = {other.nodeid for other in cluster.answered.values() if other.quorate}
     ok = node.quorate and others <= node.members
     observed = "" if ok else format_message("reboot/no-member", node=name)
     return {"item": "membership", "ok": ok, "seen": observed, "expected": ""}

@@ -246,8 +246,7 @@ def _check_failback(
     if not costly:
         return []
     move = max(costly, key=lambda move: move.is_blocked)
-    words = list_words(loss)
-    words |= {"target": move.target, "obstacles": move.describe_obstacles(inventory)}
+    words = list_words(loss) | {"target": move.target, "obstacles": move.describe_obstacles(inventory)}
     words |= {"would": describe_certainty(service), "again": again}
     if holder not in online:
         variant = "maintenance"

@@ -150,10 +150,8 @@ def list_outsiders(nodes: Sequence[NodeSurvey]) -> list[NodeSurvey]:
     clusters = group_clusters(nodes)
     grouped = {minion for cluster in clusters for minion in cluster.minions}
     absent = {name for cluster in clusters for name in cluster.list_absent()}
-    outsiders = []
-    for node in nodes:
-        if clusters and node.minion not in grouped and node.name not in absent and node.pillar is None:
-            outsiders.append(node)
+    fresh = [node for node in nodes if node.minion not in grouped and node.pillar is None]
+    outsiders = [node for node in fresh if node.name not in absent] if clusters else []
     for cluster in clusters:
         quorate = [node for node in cluster.nodes if node.quorate_ring]
         # Collect in `taken` the node names that real members hold. A clone or a twin cluster can have quorum
