@@ -156,7 +156,7 @@ def test_the_sender_of_a_stored_alarm_mails_the_all_clear(monkeypatch, tmp_path)
     subjects = []
     monkeypatch.setattr(files, "root", lambda: str(tmp_path))
     monkeypatch.setattr(mail, "send", lambda subject, _body: subjects.append(subject))
-    monkeypatch.setattr(watch_alarm, "_query_membership", lambda: watch_alarm.Membership(7, [2, 7]))
+    monkeypatch.setattr(watch_alarm, "_query_membership", lambda: (7, [2, 7]))
     files.write_json(files.path(runs.MARK), {})  # the watch has just checked
     for _ in range(2):
         watch_alarm.mail_if_due(watch_timer.LIMIT_S)

@@ -3,8 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
-from pve_corosync.run import pillar_refresh
-from pve_corosync.run.backend import ask_nodes
+from pve_corosync.run.run import Run
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
@@ -105,8 +104,14 @@ def test_no_pillar_undoes_a_reboot(world):
 
 @pytest.mark.parametrize("events", [{}, {"pve2": {"return": {"pillar": {}}}}])
 def test_a_differing_pillar_that_cannot_be_read_refuses_the_run(world, monkeypatch, events):
-    nodes = SimpleNamespace(call_nodes=lambda *_call: events)
-    monkeypatch.setattr(pillar_refresh, "ask_nodes", lambda _backend, *call: ask_nodes(nodes, *call))
+    nodes = SimpleNamespace(call_nodes=lambda *_call, **_how: events)
+    ask = Run.ask
+
+    def ask_without_pillars(run, names, function, *call, **how):
+        asker = SimpleNamespace(backend=nodes, settings=run.settings)
+        return ask(asker if function == "corosync.fleet_facts" else run, names, function, *call, **how)
+
+    monkeypatch.setattr(Run, "ask", ask_without_pillars)
     override_pillar(world, "pve2", "token", 5000)
     report = world.type("salt-run corosync.failover")[0]
     conflicts = [item["data"] for item in report["findings"] if item["code"] == "pillar-conflict"]
