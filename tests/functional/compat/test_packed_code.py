@@ -254,7 +254,8 @@ def test_the_stored_unit_of_the_alarm_keeps_its_timer_and_mails(node, packed, re
 
     alarm = node.start(f"{node.root}{program}")
     alarm.run(f"get('node.files').root = lambda: root; {FAKE_SYSTEMD}")
-    alarm.run("alarm = get('node.watch_alarm'); alarm._query_membership = lambda: alarm.Membership(1, [1])")
+    alarm.run("alarm = get('node.watch_alarm'); alarm.daemon.query = lambda name: {name: None}")
+    alarm.run("alarm.daemon.parse_output = lambda *_args: {'nodeid': 1, 'members': [1]}")
     alarm.run("mails = []; alarm._send = lambda key, _silence, remedy: mails.append([key, remedy])")
     check = f"alarm.mail_if_due(0, '{node.root}{package}')"
     alarm.run(check)
