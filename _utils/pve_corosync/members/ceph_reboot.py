@@ -108,7 +108,7 @@ def describe_noout(run: Procedure, node: str, osds: Sequence[str]) -> Finding:
 
     The command that removes the flag runs on another node, so it also works while this node is offline.
     """
-    minion = run.request.minions[run.choose_other_node(node)]
+    minion = run.request.minions[run.choose_other_node(node, run.last_seen)]
     unset = shlex.join(["ceph", "osd", "unset-group", "noout", *osds])
     command = commands.salt([minion], f"cmd.run {shlex.quote(unset)}")
     return found("ceph-noout", "left", command=command, words={"minion": minion}, node=node, osds=list(osds))

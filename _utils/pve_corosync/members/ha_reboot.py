@@ -154,7 +154,7 @@ def describe_maintenance(run: Procedure, node: str) -> Finding:
 
     The command that ends the mode runs on another node, so it also works while this node is offline.
     """
-    minion = run.request.minions[run.choose_other_node(node)]
+    minion = run.request.minions[run.choose_other_node(node, run.last_seen)]
     command = commands.salt([minion], f"ha_manager.maintenance {node} enable=False")
     return found("reboot-maintenance", node=node, command=command)
 

@@ -62,6 +62,7 @@ class Procedure(Run):
     def __init__(self, does: str, request: Request, backend: MasterBackend, node: str = ""):
         self.does = does
         self.node = node
+        self.last_seen = Cluster()  #: the latest result of :meth:`observe_cluster`
         super().__init__(request, backend)
         if node:
             self.report["node"] = node
@@ -88,7 +89,8 @@ class Procedure(Run):
 
         Procedures need that configuration to know which addresses a node will have after its next boot.
         """
-        return self.backend.gather_unlocked()[0]
+        self.last_seen = self.backend.gather_unlocked()[0]
+        return self.last_seen
 
     def observe_active_layout(self) -> Cluster:
         """Return the observed cluster, and adapt ``self.request`` to it.
@@ -134,13 +136,16 @@ class Procedure(Run):
         stop_on_findings(self.take_over(held))
         return self.observe_cluster()
 
-    def choose_other_node(self, node: str) -> str:
+    def choose_other_node(self, node: str, seen: Cluster | None = None) -> str:
         """Return another node on which to run commands about ``node``, which itself may be offline.
 
         If there is no other node, return ``node``.
+
+        :param seen: The facts to go by; by default new ones. A remedy passes ``last_seen``, because a
+            failover can cut a new look short, and the report would then lack that remedy.
         """
         others = [name for name in self.request.nodes if name != node]
-        return choose_writer(others or [node], self.observe_cluster())
+        return choose_writer(others or [node], seen or self.observe_cluster())
 
     def note_act(self, row: DoneRow) -> None:
         self.backend.write_journal(row["text"], tag=self.does, **row)

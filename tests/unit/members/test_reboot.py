@@ -312,6 +312,12 @@ def test_an_obstacle_that_arose_while_guests_left_stops_the_run_and_ends_the_mai
     assert {item["code"] for item in report["findings"]} == {"reboot-busy"} and not backend.kept_free
 
 
+def test_the_maintenance_is_named_although_a_failover_cuts_the_last_look_short(backend):
+    when_it_is_away(with_ha(backend), lambda: backend.breaks.update(gather=Displaced()))
+    report = reboot(backend, "pve1", maintenance=True)
+    assert {item["code"] for item in report["findings"]} >= {"reboot-failed", "reboot-maintenance"}
+
+
 def test_the_maintenance_of_a_node_that_does_not_return_is_named(backend):
     with_ha(backend).boots_for = 1e6
     report = reboot(backend, "pve1", maintenance=True)
