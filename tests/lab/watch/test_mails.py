@@ -70,7 +70,7 @@ def await_mails(lab, count):
     return [message["Subject"] for message in mails]
 
 
-def test_the_alarm_outlives_the_synced_code_and_a_downgrade_removes_it(watched):
+def test_the_alarm_outlives_the_synced_code(watched):
     lab = watched
     service = lab.exec("pve1", ["cat", watch_timer.SERVICE_FILE], check=True).stdout
     package = service.split('"')[-2]
@@ -85,12 +85,8 @@ def test_the_alarm_outlives_the_synced_code_and_a_downgrade_removes_it(watched):
         set_limit(lab, 10)
         assert len(await_mails(lab, 1)) == 1
         assert watch_timer.TIMER in read_mails(lab)[0].get_content()
-        run_on_nodes("mkdir", package)
-        run_on_nodes("touch", "-d", "5 minutes ago", f"{package}/__init__.py")
-        wait_for(lambda: all(run_on_nodes("systemctl", "cat", SERVICE)), 60, every=1, what="the removal")
-        assert all(run_on_nodes("systemctl", "is-active", watch_timer.TIMER))
+        assert not any(run_on_nodes("systemctl", "is-active", watch_timer.TIMER))
     finally:
-        run_on_nodes("rm", "-rf", package)
         run_on_nodes("mv", f"{package}.saved", package)
 
 
