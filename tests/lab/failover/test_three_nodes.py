@@ -101,7 +101,7 @@ def test_three_nodes_fail_over_and_come_home(three):
     assert len(report["done"][0]["nodes"]) == 3
     healthy(three)
     heal(three)
-    report = reach(three)
+    report = reach(three, "nominal")
     assert len(report["rings"]) == 1
 
 
