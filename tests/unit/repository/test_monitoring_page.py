@@ -13,7 +13,7 @@ REPO = pathlib.Path(__file__).resolve().parents[3]
 PAGE = (REPO / "docs/monitoring.md").read_text(encoding="utf-8")
 CODE = [*(REPO / "_utils/pve_corosync").rglob("*.py"), *(REPO / "_runners").glob("*.py")]
 #: what stands for a number or a text in the names of events.
-HOLES = {"number": "N", "step.number": "N", "text": "PART"}
+HOLES = {"number": "N", "step.number": "N", "row['text']": "PART"}
 
 
 def name_of(node):
