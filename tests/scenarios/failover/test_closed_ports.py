@@ -42,7 +42,7 @@ def closings(world, monkeypatch):
     calls, ask = [], Run.ask
 
     def note_call(run, nodes, function, *arguments, **options):
-        if function == CLOSE:
+        if function == CLOSE and nodes:  # without nodes, no job is published
             calls.append(all(map(world.sim.has_quorum, nodes)))
         return ask(run, nodes, function, *arguments, **options)
 
