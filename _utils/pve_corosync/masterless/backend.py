@@ -8,6 +8,7 @@ whether packets reach it. After a failover it has the peer's own Salt move the n
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import json
 import logging
 import threading
@@ -280,27 +281,34 @@ class LocalBackend(base.BaseBackend):
     ) -> dict:
         """Call a function whose argument is encoded for ssh. A write that passes here at once asks no peer.
 
-        :param grace: The seconds to wait for the other nodes once one has answered; None for no limit.
+        The first write that passes ends the call. A stall can begin right after it, and must not go unseen
+        while the test of a node without quorum runs out.
+
+        :param grace: The seconds to wait for the other nodes once this one has answered, or else any one;
+            None for no limit.
         """
         own = self.request.node_name
         call = json.loads(bytes.fromhex(kwarg["request"]))
         has_written = threading.Event()
 
         def ask(name: str) -> dict:
+            if name == own:
+                return self._here(function, kwarg)
             is_needless = own in nodes and has_written.wait(1.0)
             return {} if is_needless else self.sight.peers.salt(name, function, call, wait)
 
         pool = ThreadPoolExecutor(len(nodes))
-        asked = {pool.submit(ask, name): name for name in {*nodes} - {own}}
+        # Salt's loader finds this node's functions through the context.
+        asked = {pool.submit(contextvars.copy_context().run, ask, name): name for name in nodes}
         pool.shutdown(wait=False)
-        answers = {own: self._here(function, kwarg)} if own in nodes else {}
-        if answers and answers[own]["return"] == {"can_write": True}:
-            has_written.set()
-            return answers
-        for future in () if answers else futures.as_completed(asked):
-            if future.result()["success"]:
+        for future in futures.as_completed(asked):
+            name, answer = asked[future], future.result()
+            if answer["return"] == {"can_write": True}:
+                has_written.set()
+                return {name: answer}
+            if name == own or (own not in nodes and answer["success"]):
                 break
-        return answers | {asked[future]: future.result() for future in futures.wait(asked, grace).done}
+        return {asked[future]: future.result() for future in futures.wait(asked, grace).done}
 
     def _ping(self, nodes: Collection[str], kwarg: dict) -> dict[str, dict]:
         """Ping from here, and have the peers test the paths between them.

@@ -3,6 +3,7 @@
 import threading
 from unittest import mock
 
+import pytest
 from pve_corosync.masterless.backend import LocalBackend
 
 
@@ -22,3 +23,22 @@ def test_a_test_write_waits_for_a_slow_login_only_briefly_after_the_first_answer
     )
     is_over.set()
     assert answers.keys() == {"pve1", "pve4"}
+
+
+@pytest.mark.parametrize(("writer", "asked"), [("pve1", {"pve1", "pve3"}), ("pve3", {"pve3"})])
+def test_a_write_that_passes_ends_the_test_at_once(writer, asked):
+    is_over, called = threading.Event(), set()
+
+    def try_write(name, *_call):
+        called.add(name)
+        if name != writer:
+            is_over.wait(30)
+        return {"return": {"can_write": name == writer}, "success": True}
+
+    backend = mock.Mock()
+    backend.request.node_name, backend.sight.peers.salt = "pve3", try_write
+    backend._here = lambda *_call: try_write("pve3")
+    call = {"request": b'{"seconds": 6}'.hex()}
+    answers = LocalBackend._call_here_first(backend, ["pve1", "pve3"], "corosync.try_write", call, 9, 0.2)
+    is_over.set()
+    assert (answers.keys(), called) == ({writer}, asked)
