@@ -17,6 +17,7 @@ from lab.cluster import wait_for
 from lab.network import CARD, address
 from lab.stability import StabilityMonitor
 from tests.lab.support.links import addresses, files
+from tests.lab.support.no_spare import assert_no_node_is_stopped
 from tests.lab.support.phases import PUBLIC, run
 from tests.lab.support.watching import acted, await_first_check, brought, forgotten, policy, watch
 
@@ -67,7 +68,7 @@ def run_on_switch(lab, command):
 
 
 @contextlib.contextmanager
-def fill_queue(lab):
+def fill_queue(lab, mbit=MBIT):
     """Have four TCP streams fill a tail-drop queue of 100 packets at the port of pve1."""
 
     def start(node, unit, program):
@@ -79,7 +80,7 @@ def fill_queue(lab):
         lab.exec(node, ["ip", "link", "set", CARD["vrack"], "gso_max_segs", str(count)], check=True)
 
     with contextlib.ExitStack() as undo:
-        run_on_switch(lab, f"tc qdisc add dev {PORT} root handle 1: tbf rate {MBIT}mbit burst 4k limit 1m")
+        run_on_switch(lab, f"tc qdisc add dev {PORT} root handle 1: tbf rate {mbit}mbit burst 4k limit 1m")
         undo.callback(run_on_switch, lab, f"tc qdisc del dev {PORT} root")
         run_on_switch(lab, f"tc qdisc add dev {PORT} parent 1: pfifo limit 100")
         start("pve1", "backup-sink", SINK)
@@ -120,3 +121,8 @@ def test_a_full_queue_moves_nothing_and_real_loss_beside_it_is_left(lab):
     print(f"with 30 % loss: {gap_s:.1f} s without a write")
     assert PUBLIC["pve1"] in addresses(lab)[0]
     assert not problems and gap_s < SAFE_LOSS
+
+
+@pytest.mark.weekly
+def test_without_a_spare_network_no_node_is_stopped_for_its_full_queue(lab):
+    assert_no_node_is_stopped(lab, fill_queue(lab, mbit=20))

@@ -9,6 +9,7 @@ from pve_corosync.cluster.ha import SAFE_LOSS
 from lab.cluster import wait_for
 from lab.stability import StabilityMonitor
 from tests.lab.support.links import addresses, version
+from tests.lab.support.no_spare import assert_no_node_is_stopped
 from tests.lab.support.phases import PUBLIC, run
 from tests.lab.support.watching import acted, await_first_check, brought, forgotten, policy, watch
 from tests.support.repeats import repeat_weekly
@@ -102,3 +103,10 @@ def test_every_pmxcfs_that_keeps_pausing_is_named_and_hides_no_fault(lab):
     assert {row["remedy"] for row in decisions if row} == {verdicts[0]["command"]}
     assert (watch(lab)["failovers"], version(lab, "pve1")) == (0, before)
     assert_left_in_time(lab, lambda: lab.lose_packets("vrack", 30))
+
+
+@pytest.mark.weekly
+@pytest.mark.parametrize(("service", "stopped_s"), [("corosync", 6), ("pve-cluster", 20)])
+def test_without_a_spare_network_no_node_is_stopped_for_its_pauses(lab, service, stopped_s):
+    """A slow disk holds pmxcfs up in the same way."""
+    assert_no_node_is_stopped(lab, keep_pausing(lab, ["pve3"], service, stopped_s))
