@@ -3,8 +3,9 @@
 import contextlib
 import time
 
+from lab.network import PUBLIC, address
 from lab.stability import StabilityMonitor
-from tests.lab.support.phases import PUBLIC, run
+from tests.lab.support.phases import run
 from tests.lab.support.watching import watch
 
 WATCHED_S = 70
@@ -17,7 +18,7 @@ def read_corosync_starts(lab):
 
 def assert_no_node_is_stopped(lab, fault):
     """Keep the nodes apart on the public network, and let the watch check them during a fault."""
-    peers = ", ".join(PUBLIC[node] for node in lab.nodes)
+    peers = ", ".join(address(node, PUBLIC) for node in lab.nodes)
     rule = f"iif != lo ip saddr {{ {peers} }} drop"
     table = f"table inet apart {{ chain peers {{ type filter hook input priority 0; {rule}; }}; }}"
     before = read_corosync_starts(lab)
