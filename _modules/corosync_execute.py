@@ -406,16 +406,26 @@ def abandon_links(request: Text) -> dict:
 
 @internal
 @public
+def begin_write() -> bool:
+    """Wait until ``/etc/pve`` takes a write, on behalf of a later ``try_write``. Nobody awaits the answer."""
+    stepping_back.begin_write()
+    return True
+
+
+@internal
+@public
 def try_write(request: Text) -> WriteTest:
     """Wait until ``/etc/pve`` takes a write, and return a ``cluster.majority.WriteTest``.
 
-    :param request: The JSON object ``{"seconds", "stops"}``, encoded as for ``abandon_links``. It has the
-        longest wait, and any nodes that the watch will stop if no write passes.
+    :param request: The JSON object ``{"seconds", "stops", "due_s"}``, encoded as for ``abandon_links``. It
+        has the longest wait, any nodes that the watch will stop if no write passes, and the shortest wait if
+        the time of ``begin_write`` may count.
     """
     with shell.open_request(request, "seconds") as test:
         seconds = float(test["seconds"])
         stops = test.get("stops")
-    return (stepping_back.claim_stop(stops, seconds) if stops else {}) | stepping_back.try_write(seconds)
+    claim = stepping_back.claim_stop(stops, seconds) if stops else {}
+    return claim | stepping_back.try_write(seconds, test.get("due_s"))
 
 
 @internal

@@ -39,7 +39,7 @@ SLOW_S = 30.0
 #: Salt functions whose caller polls for the result, so the wait is not extended for a slow minion.
 POLLED = ("corosync.outcome", "corosync.step")
 #: Salt functions whose caller does not need every answer, so the wait is not extended for a slow minion.
-SAMPLED = ("config.option", "corosync.read_journals", "grains.items")
+SAMPLED = ("config.option", "corosync.begin_write", "corosync.read_journals", "grains.items")
 #: points of doubt that a minion gets for replying that it does not work on a call.
 DENIAL = 2
 #: points of doubt that a minion gets for not replying to the question whether it still works on a call.

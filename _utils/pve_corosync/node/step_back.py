@@ -9,7 +9,16 @@ import time
 
 from pve_corosync.cluster.majority import WriteTest
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import cluster_file, daemon, files, ping, runs, subprocesses, systemd_timer
+from pve_corosync.node import (
+    cluster_file,
+    daemon,
+    etc_pve_client,
+    files,
+    ping,
+    runs,
+    subprocesses,
+    systemd_timer,
+)
 from pve_corosync.tools import corosync, qdevice, system
 
 log = logging.getLogger(__name__)
@@ -19,6 +28,9 @@ NOTE = f"{files.STATE_DIR}/stepped-back"
 #: the stop for which a watch has last tested the writes. It lasts for ``CLAIM_S`` beyond that test.
 CLAIM = f"{files.RUN_DIR}/stop-claim.json"
 CLAIM_S = 10.0
+#: exists while the test of :func:`begin_write` waits, which it does for at most ``EARLY_S``.
+EARLY = f"{files.RUN_DIR}/early-write.json"
+EARLY_S = 30.0
 UNIT = "corosync.service"
 #: the seconds for a clean stop, which took up to 2.2 s at 30 % loss. A daemon that needs longer is killed.
 STOP_S = 3.0
@@ -32,19 +44,48 @@ LOOK_S = 3.0
 LAST_WRITE_S = 5.0
 
 
-def try_write(seconds: float) -> WriteTest:
-    """Wait for a write to ``/etc/pve``. If none passes, report what this node's quorum could rest on."""
-    began = time.monotonic()
-    before = _count_traffic()
+def begin_write() -> None:
+    """Wait for a write to ``/etc/pve``, so that a later :func:`try_write` can count that time."""
+    with contextlib.suppress(OSError, files.Failed):
+        files.write_json(files.path(EARLY), time.monotonic())
+        try:
+            cluster_file.wait_writable(EARLY_S, is_large=True)
+        finally:
+            files.remove(files.path(EARLY))
+
+
+def _does_early_write_hang(seconds: float, due: float) -> bool:
+    """Return whether the write of :func:`begin_write` still waits after some seconds, and at a given time."""
+    while (since := files.read_json(files.path(EARLY))) and time.monotonic() < since + EARLY_S:
+        if time.monotonic() >= max(since + seconds, due):
+            return bool(etc_pve_client.why_no_write(QUERY_S, is_large=True))  # its job may have been killed
+        time.sleep(0.1)
+    return False
+
+
+def _does_write_pass(end: float) -> bool:
     while True:
-        left = max(LAST_WRITE_S, began + seconds - time.monotonic())
+        left = max(LAST_WRITE_S, end - time.monotonic())
         is_last = left < LOOK_S + LAST_WRITE_S
         with contextlib.suppress(files.Failed):
             cluster_file.wait_writable(left if is_last else LOOK_S, is_large=True)
-            return {"can_write": True}
+            return True
         if is_last:
-            break
+            return False
         _drop_departed_nodes()
+
+
+def try_write(seconds: float, due_s: float | None = None) -> WriteTest:
+    """Wait for a write to ``/etc/pve``. If none passes, report what this node's quorum could rest on.
+
+    :param due_s: If given, a write of :func:`begin_write` may serve as the test, which then ends no sooner
+        than after this many seconds.
+    """
+    began = time.monotonic()
+    before = _count_traffic()
+    has_hung = due_s is not None and _does_early_write_hang(seconds, began + due_s)
+    if not has_hung and _does_write_pass(began + seconds):
+        return {"can_write": True}
     if daemon.read_unit_state() != "active":
         return {"can_write": False}
     results = daemon.query("cmap", "stats", "addresses", "quorum", timeout=QUERY_S)

@@ -52,6 +52,7 @@ class StepBack:
         self.target: RollbackTarget | None = None
         #: since when no write is known, on the run's clock; None until a step or a start has begun.
         self.unproven_since: float | None = None
+        self.has_begun_write = False  #: whether the members were told to test their writes since then
         self.has_acted = False
         self.is_rejoin = False  #: the command only starts its console's node
         #: the nodes whose Corosync has been stopped, and is meant to stay so.
@@ -77,6 +78,7 @@ class StepBack:
         """
         delay_s = max(step.block["after_s"].values()) + HANGING_S if step and step.block else 0
         self.unproven_since = run.backend.elapsed() + delay_s
+        self.has_begun_write = False
 
     def prefers_other_plan(self, run: Run, outage: Outage | None) -> bool:
         """Return whether the run goes on after an outage, and a stable network can connect all its nodes."""
@@ -94,9 +96,13 @@ class StepBack:
             return self.has_acted
         left = self.unproven_since + self.stall_s - run.backend.elapsed()
         if left > HANGING_S and not may_wait:
+            if not self.has_begun_write:  # it runs while the caller examines the networks, which can be slow
+                self.has_begun_write = True
+                run.backend.call_nodes(self.members, "corosync.begin_write", {}, 0)
             return False
         own = run.request.console.node if run.request.console else None
-        tests = try_writes(run, [*self.members, *(name for name in self.joiners if name == own)], left)
+        nodes = [*self.members, *(name for name in self.joiners if name == own)]
+        tests = try_writes(run, nodes, left, due_s=left)
         if any(test["can_write"] for test in tests.values()):
             self.restart_clock(run)
             return False
@@ -177,14 +183,15 @@ def compute_stall_s(cluster: Cluster) -> float:
 
 
 def try_writes(
-    run: Run, nodes: Collection[str], seconds: float, stops: Collection[str] = ()
+    run: Run, nodes: Collection[str], seconds: float, stops: Collection[str] = (), due_s: float | None = None
 ) -> dict[str, majority.WriteTest]:
     """Give nodes some seconds, but at least :data:`WRITE_S`, for a write; return the answers.
 
     :param stops: The nodes that the watch will stop if no write passes.
+    :param due_s: As for ``node.step_back.try_write``.
     """
     seconds = max(WRITE_S, seconds)
-    call = encode_request(seconds=seconds, stops=[*stops])
+    call = encode_request(seconds=seconds, stops=[*stops], due_s=due_s)
     wait = seconds + run.settings["gather_timeout"] + WAIT_S
     answers = run.backend.call_nodes(nodes, "corosync.try_write", call, wait, grace=WAIT_S)
     tests = {name: response_schemas.checked(row.get("return"), _TEST)[0] for name, row in answers.items()}

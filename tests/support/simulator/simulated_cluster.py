@@ -181,7 +181,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
         self.away = {}  # node -> when it is back
         self.lags = {}  # node -> when it loads a cluster file that pvecm has written
         self.returns = {}  # (function, node) -> what it returns: a text is an error, ... is no answer
-        self.takes = {}  # function -> the seconds until its answers come
+        self.takes = {"corosync.begin_write": 0}  # function -> the seconds until its answers come
         self.breaks = {}  # name of a port, or a function that is asked -> what it raises on the master
         self.deaf = set()  # nodes that get no call
         self.lost_calls, self.lost_answers = set(), set()  # (node, number of a step, phase), once

@@ -20,6 +20,11 @@ class StepBackFunctions:
         return set()
 
     @functools.cached_property
+    def early_writes(self):
+        """``{node: since when the write of corosync.begin_write has been hanging}``."""
+        return {}
+
+    @functools.cached_property
     def busy_nodes(self):
         """The nodes whose cards move much traffic."""
         return set()
@@ -40,11 +45,20 @@ class StepBackFunctions:
     def corosync_try_write(self, name, request):
         test = json.loads(bytes.fromhex(request))
         claim = test["stops"] and self.run_on_node(name, step_back.claim_stop, test["stops"], test["seconds"])
-        return (claim or {}) | self._try_write(name, test["seconds"])
+        return (claim or {}) | self._try_write(name, test["seconds"], test["due_s"])
 
-    def _try_write(self, name, seconds):
+    def corosync_begin_write(self, name):
+        self.early_writes.pop(name, None)
+        if not self.sim.has_quorum(name) or self.sim.write_seconds(name) > step_back.EARLY_S:
+            self.early_writes[name] = self.clock
+        return True
+
+    def _try_write(self, name, seconds, due_s):
         sim = self.sim
         can_write = sim.has_quorum(name) and sim.write_seconds(name) <= seconds
+        age = self.clock - self.early_writes.get(name, self.clock)
+        if due_s is not None and 0 < age < step_back.EARLY_S:
+            seconds = max(seconds - age, due_s, 0) + step_back.QUERY_S
         ended, nodes = self.tried_writes
         if ended != self.clock or name in nodes:  # the nodes of one call wait side by side
             nodes = frozenset()

@@ -102,6 +102,48 @@ def test_a_failed_write_reports_the_peers_of_a_running_daemon_that_does_not_answ
         assert step_back.try_write(1) == {"can_write": False} | evidence
 
 
+@pytest.mark.parametrize(
+    ("age", "due_s", "passes_now", "waited", "can_write"),
+    [
+        pytest.param(8, -3, False, 0, False, id="it has hung long enough"),
+        pytest.param(2, -3, False, 4, False, id="it gets the rest of its time"),
+        pytest.param(8, 3, False, 3, False, id="the stall is not due yet"),
+        pytest.param(8, -3, True, 0, True, id="its job was killed"),
+        pytest.param(step_back.EARLY_S, -3, False, 0, True, id="it is over"),
+        pytest.param(8, None, False, 0, True, id="the caller wants a test of its own"),
+    ],
+)
+def test_an_early_write_that_still_hangs_serves_as_the_test(
+    programs, age, due_s, passes_now, waited, can_write
+):
+    now = [100.0]
+    clock = mock.Mock(monotonic=lambda: now[-1], sleep=lambda seconds: now.append(now[-1] + seconds))
+    files.write_json(files.path(step_back.EARLY), 100 - age)
+    with (
+        mock.patch.object(step_back, "time", clock),
+        mock.patch.object(
+            step_back.etc_pve_client, "why_no_write", return_value="" if passes_now else "late"
+        ),
+        mock.patch.object(step_back.cluster_file, "wait_writable"),
+    ):
+        assert step_back.try_write(6, due_s)["can_write"] == can_write
+    assert now[-1] - 100 == pytest.approx(waited, abs=0.11)
+
+
+@pytest.mark.parametrize("error", [None, files.Failed("late")])
+def test_an_early_write_is_noted_only_while_it_waits(programs, error):
+    notes = []
+
+    def write(*_args, **_options):
+        notes.append(files.read_json(files.path(step_back.EARLY)))
+        if error:
+            raise error
+
+    with mock.patch.object(step_back.cluster_file, "wait_writable", write):
+        step_back.begin_write()
+    assert notes[0] and files.read_json(files.path(step_back.EARLY)) is None
+
+
 def test_a_failed_write_reports_the_membership_by_name(programs):
     sim = simulation.Sim({0: "vrack"}, ("pve1", "pve2", "pve3"))
     files.replace(files.path(files.LOCAL_CONF), sim.daemons["pve1"].local.encode())
