@@ -36,10 +36,10 @@ AGAIN_S = 3.0
 #: seconds after a call at which the wait for a slow minion ends; Salt's own ``timeout`` applies if it is
 #: longer. HA's watchdog resets a node 60 s after it has lost quorum.
 SLOW_S = 30.0
-#: Salt functions whose caller polls for the result, so the wait is not extended for a slow minion.
-POLLED = ("corosync.outcome", "corosync.step")
+#: Salt functions whose caller asks for the result later, so the wait is not extended for a slow minion.
+POLLED = ("corosync.begin_write", "corosync.outcome", "corosync.step")
 #: Salt functions whose caller does not need every answer, so the wait is not extended for a slow minion.
-SAMPLED = ("config.option", "corosync.begin_write", "corosync.read_journals", "grains.items")
+SAMPLED = ("config.option", "corosync.read_journals", "grains.items")
 #: points of doubt that a minion gets for replying that it does not work on a call.
 DENIAL = 2
 #: points of doubt that a minion gets for not replying to the question whether it still works on a call.

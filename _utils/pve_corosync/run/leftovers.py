@@ -18,8 +18,8 @@ from pve_corosync.run.survey import WAIT_S
 #: of the QDevice's packages.
 AWAITED_PREFIXES = ("corosync", "ha_manager.", "pmxcfs.", "pve", "pkg.install")
 #: jobs that a run does not wait for, although they match ``AWAITED_PREFIXES``. A replication can start at any
-#: moment anyway, and ``go_back`` is itself only waiting for a run.
-HARMLESS_JOBS = ("pvesr.run", "pvesr.run_all", "corosync.go_back")
+#: moment anyway, ``go_back`` is itself only waiting for a run, and ``begin_write`` for a test write.
+HARMLESS_JOBS = ("pvesr.run", "pvesr.run_all", "corosync.go_back", "corosync.begin_write")
 #: the function and keyword arguments of the call whose answer has a node's boot ID under ``boot``.
 BOOT_ID_CALL = ("corosync.ready_facts", {"brief": True})
 #: seconds to wait for a reboot to begin. If the node still answers with its old boot ID then, the wait ends.

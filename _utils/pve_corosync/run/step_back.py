@@ -96,7 +96,8 @@ class StepBack:
             return self.has_acted
         left = self.unproven_since + self.stall_s - run.backend.elapsed()
         if left > HANGING_S and not may_wait:
-            if not self.has_begun_write:  # it runs while the caller examines the networks, which can be slow
+            # The test runs while the caller examines the networks, but not in the pause that a block causes.
+            if not self.has_begun_write and left <= self.stall_s:
                 self.has_begun_write = True
                 run.backend.call_nodes(self.members, "corosync.begin_write", {}, 0)
             return False

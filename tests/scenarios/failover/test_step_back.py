@@ -102,6 +102,18 @@ def test_a_failover_steps_back_if_the_spare_network_turns_lossy(command, node):
         assert list_writers(world) == ALL
 
 
+def test_the_members_test_their_writes_while_the_master_examines_the_networks():
+    with open_cut_cable() as world:
+        called = []
+        Fault(world, STEP, lose_public())
+        notify = world.before_call
+        world.before_call = lambda function: (called.append(function), notify(function))
+        run(world, FAILOVER)
+        assert is_stopped(world) and world.nodes.early_writes.keys() == {*MAJORITY}
+        meanwhile = called[called.index("corosync.begin_write") : called.index(STEP_BACK)]
+        assert "corosync.facts" in meanwhile and meanwhile.count("corosync.begin_write") == 1
+
+
 def test_a_failover_over_a_sound_network_stops_no_node():
     with open_cut_cable() as world:
         assert run(world, FAILOVER)["retcode"] == 0
