@@ -46,6 +46,9 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "the spare network turns lossy between all nodes as a member's console begins": """guide/3/generated:
+        the master is cut off; private fails on pve3; public loses 30 % before the first step;
+        hasty operator""",
     "the operator awaits the repair of a renamed network": """recommended/2/generated:
         the pillar wants degraded; rename lan; lan fails on pve1""",
     "a node whose minion is silent falls back to a lossy network": """rented/3/old: private loses 30 %;

@@ -19,7 +19,7 @@ from pve_corosync.diagnosis.manual_work import find_manual_work
 from pve_corosync.findings import Finding
 from pve_corosync.history import journal
 from pve_corosync.masterless import node_names
-from pve_corosync.masterless.layout_change import change_layout, roll_back
+from pve_corosync.masterless.layout_change import abandon_new_links, change_layout, roll_back
 from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, SteppedBack
 from pve_corosync.masterless.rejoin import end_as_member, mount_etc_pve, needs_etc_pve, start_corosync
 from pve_corosync.messages import format_message
@@ -112,6 +112,8 @@ def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     if run.node_name in back.stopped:
         back.order(run, "restore", [run.node_name], digest=before.copies["local"].sha256)
     elif back.stopped and back.target:
+        if back.is_still_stalled and run.rounds:
+            abandon_new_links(run, back.target)
         with contextlib.suppress(LockHeld), run.hold_locks():
             roll_back(run, back.target)
         back.restore_quorum(run)

@@ -33,6 +33,7 @@ from pve_corosync.masterless import local_step, node_request, node_run
 from pve_corosync.node import daemon, etc_pve_client, peers, ping, runs, subprocesses, systemd_timer
 from pve_corosync.plan.plan import Step
 from pve_corosync.render.wrapping import wrap_text
+from pve_corosync.run.backend import encode_request
 from pve_corosync.verification import step_effects
 
 log = logging.getLogger(__name__)
@@ -242,7 +243,8 @@ class LocalBackend(base.BaseBackend):
         if function == "corosync.follow_phase":
             return self.sight.peers.salt_all(nodes, function, kwarg | {"pillar": self.pillar}, wait)
         if function == "corosync.abandon_links":
-            return self.sight.peers.salt_all(nodes, function, kwarg, wait)
+            answers = {own: self._here(function, encode_request(**kwarg))} if own in nodes else {}
+            return answers | self.sight.peers.salt_all({*nodes} - {own}, function, kwarg, wait)
         if function == "pve_firewall.close_ports":
             answers = {own: self._here(function, kwarg)} if own in nodes else {}
             return answers | self.sight.peers.salt_all({*nodes} - {own}, function, kwarg, wait)

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from pve_corosync import conf
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, errors, found
@@ -29,6 +30,7 @@ from pve_corosync.masterless.node_planning import (
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun
 from pve_corosync.messages import format_message
+from pve_corosync.pillar import link_options
 from pve_corosync.plan.plan import LinkEnds, Plan
 from pve_corosync.plan.rollback_target import RollbackTarget
 from pve_corosync.plan.steps import PVE_DEADLINE_S, SHORTEST_DEADLINE_S
@@ -178,6 +180,20 @@ def roll_back(run: NodeRun, target: RollbackTarget) -> None:
     way = NodeRun(build_rollback_request(request, target, run.step_back.stopped), run.backend)
     way.jid = f"{run.jid}{BACK}"
     Rollback(run).carry_out(target, way, lambda: _plan_and_execute(way, way.refresh_facts()))
+
+
+def abandon_new_links(run: NodeRun, target: RollbackTarget) -> None:
+    """Have the majority block the links that a rollback will remove, because it must write to /etc/pve."""
+    old = {link.network for link in target.config.get_layout(target.layout).links.values()}
+    step, members = run.rounds[-1].step, run.step_back.members
+    new = {n: link for n, link in conf.parse(step.conf).links().items() if step.links[n] not in old}
+    sockets = {
+        name: [[link["addresses"][name], link_options.port(n, link["options"])] for n, link in new.items()]
+        for name in members
+    }
+    if new:
+        run.ask(members, "corosync.abandon_links", {"ends": {"links": [*new], "sockets": sockets}}, ABANDON_S)
+        run.wait_for(writable=True, deadline=ABANDON_S)
 
 
 def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:

@@ -246,4 +246,12 @@ KNOWN_FAILURES = {
         "progress: salt-call --local corosync.failover has just changed nothing, and is named again",
         "The master names the consoles' failover, which finds no network. Its note has the right stop.",
     ),
+    "a network returns while only one of two consoles has failed over": KnownFailure(
+        """minimum, migration network/2/generated: pve2 loses lan, the network of its minion;
+        lan fails on pve1 before the first step; ring0 fails; the master is cut off; hasty operator;
+        lan returns""",
+        "truth: bulk is shown as DOWN on pve1, and has no fault",
+        "Only pve1 has the new link, which is therefore down. The verdict names the right network.",
+        faults=("pve2 loses lan, the network of its minion", "ring0 fails", "the master is cut off"),
+    ),
 }
