@@ -112,7 +112,7 @@ def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     if run.node_name in back.stopped:
         back.order(run, "restore", [run.node_name], digest=before.copies["local"].sha256)
     elif back.stopped and back.target:
-        if back.is_still_stalled and run.rounds:
+        if back.is_still_stalled:
             abandon_new_links(run, back.target)
         with contextlib.suppress(LockHeld), run.hold_locks():
             roll_back(run, back.target)

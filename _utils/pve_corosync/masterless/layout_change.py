@@ -184,9 +184,10 @@ def roll_back(run: NodeRun, target: RollbackTarget) -> None:
 
 def abandon_new_links(run: NodeRun, target: RollbackTarget) -> None:
     """Have the majority block the links that a rollback will remove, because it must write to /etc/pve."""
-    old = {link.network for link in target.config.get_layout(target.layout).links.values()}
-    step, members = run.rounds[-1].step, run.step_back.members
-    new = {n: link for n, link in conf.parse(step.conf).links().items() if step.links[n] not in old}
+    rounds, members = run.rounds_before + run.rounds, run.step_back.members
+    links = conf.parse(rounds[-1].step.conf).links() if rounds else {}
+    old = [link.addresses[run.node_name] for link in target.config.get_layout(target.layout).links.values()]
+    new = {n: link for n, link in links.items() if link["addresses"][run.node_name] not in old}
     sockets = {
         name: [[link["addresses"][name], link_options.port(n, link["options"])] for n, link in new.items()]
         for name in members
