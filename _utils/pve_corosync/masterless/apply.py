@@ -19,7 +19,7 @@ from pve_corosync.diagnosis.manual_work import find_manual_work
 from pve_corosync.findings import Finding
 from pve_corosync.history import journal
 from pve_corosync.masterless import node_names
-from pve_corosync.masterless.layout_change import abandon_new_links, change_layout, roll_back
+from pve_corosync.masterless.layout_change import ABANDON_S, abandon_new_links, change_layout, roll_back
 from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, SteppedBack
 from pve_corosync.masterless.rejoin import end_as_member, mount_etc_pve, needs_etc_pve, start_corosync
 from pve_corosync.messages import format_message
@@ -105,6 +105,7 @@ def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     if back.joiners and run.node_name in back.members:
         members = run.observed.toward(run.request.layout, [*run.request.skip, *back.joiners])
         back.target = find_rollback_target(run.request.config, members)
+        back.block_new_links = lambda: abandon_new_links(run)
     with contextlib.suppress(SteppedBack):
         result = start_corosync(run, findings) if starts else change_layout(run, findings)
         if not back.check(run):
@@ -112,8 +113,8 @@ def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     if run.node_name in back.stopped:
         back.order(run, "restore", [run.node_name], digest=before.copies["local"].sha256)
     elif back.stopped and back.target:
-        if back.is_still_stalled:
-            abandon_new_links(run, back.target)
+        back.block_new_links()  # the first block may end before the rollback does
+        run.wait_for(writable=True, deadline=ABANDON_S)
         with contextlib.suppress(LockHeld), run.hold_locks():
             roll_back(run, back.target)
         back.restore_quorum(run)

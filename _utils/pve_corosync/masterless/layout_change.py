@@ -182,19 +182,22 @@ def roll_back(run: NodeRun, target: RollbackTarget) -> None:
     Rollback(run).carry_out(target, way, lambda: _plan_and_execute(way, way.refresh_facts()))
 
 
-def abandon_new_links(run: NodeRun, target: RollbackTarget) -> None:
-    """Have the majority block the links that a rollback will remove, because it must write to /etc/pve."""
-    rounds, members = run.rounds_before + run.rounds, run.step_back.members
+def abandon_new_links(run: NodeRun) -> None:
+    """Have a stalled majority block the links that this run has added.
+
+    They may lose packets between the members too, and a console can only roll back through /etc/pve.
+    """
+    rounds, back = run.rounds_before + run.rounds, run.step_back
     links = conf.parse(rounds[-1].step.conf).links() if rounds else {}
-    old = [link.addresses[run.node_name] for link in target.config.get_layout(target.layout).links.values()]
+    old = [addresses[run.node_name] for addresses in back.before.node(run.node_name).running.values()]
     new = {n: link for n, link in links.items() if link["addresses"][run.node_name] not in old}
     sockets = {
         name: [[link["addresses"][name], link_options.port(n, link["options"])] for n, link in new.items()]
-        for name in members
+        for name in back.members
     }
     if new:
-        run.ask(members, "corosync.abandon_links", {"ends": {"links": [*new], "sockets": sockets}}, ABANDON_S)
-        run.wait_for(writable=True, deadline=ABANDON_S)
+        call = {"ends": {"links": [*new], "sockets": sockets}}
+        run.ask(back.members, "corosync.abandon_links", call, ABANDON_S)
 
 
 def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:

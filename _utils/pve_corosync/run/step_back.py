@@ -54,7 +54,8 @@ class StepBack:
         self.unproven_since: float | None = None
         self.has_begun_write = False  #: whether the members were told to test their writes since then
         self.has_acted = False
-        self.is_still_stalled = False  #: after the stop, a path between the members is unstable too
+        #: has the members block the links that the command has added. Only a member's console sets it.
+        self.block_new_links: Callable[[], None] = lambda: None
         self.is_rejoin = False  #: the command only starts its console's node
         #: the nodes whose Corosync has been stopped, and is meant to stay so.
         self.stopped: list[str] = []
@@ -122,12 +123,11 @@ class StepBack:
         """Stop Corosync on the joiners, and start it again if the writes do not return."""
         self.has_acted = True
         self.stopped = self.joiners  # a node may have stopped although its answer is lost
+        self.block_new_links()
         self.order(run, "stop", self.stopped, txn=run.txn)
         if self.target:
             request = run.request.with_skipped(self.stopped)
-            observed = complete_facts(request, run.backend, run.backend.gather()[0])
-            self.is_still_stalled = self.has_own_fault(observed)
-            if self.is_still_stalled:
+            if self.has_own_fault(complete_facts(request, run.backend, run.backend.gather()[0])):
                 return  # only the rollback brings the writes back
         for _round in range(REJOIN_ROUNDS if self.is_rejoin else 1):
             tests = try_writes(run, self.members, 1.5 * self.stall_s)
