@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from pve_corosync import conf
+from pve_corosync.addresses import canonical
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, errors, found
@@ -189,8 +190,8 @@ def abandon_new_links(run: NodeRun) -> None:
     """
     rounds, back = run.rounds_before + run.rounds, run.step_back
     links = conf.parse(rounds[-1].step.conf).links() if rounds else {}
-    old = [addresses[run.node_name] for addresses in back.before.node(run.node_name).running.values()]
-    new = {n: link for n, link in links.items() if link["addresses"][run.node_name] not in old}
+    old = [row[run.node_name] for row in back.before.node(run.node_name).running.values()]
+    new = {n: link for n, link in links.items() if canonical(link["addresses"][run.node_name]) not in old}
     sockets = {
         name: [[link["addresses"][name], link_options.port(n, link["options"])] for n, link in new.items()]
         for name in back.members
