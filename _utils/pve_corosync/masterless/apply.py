@@ -113,7 +113,7 @@ def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     if run.node_name in back.stopped:
         back.order(run, "restore", [run.node_name], digest=before.copies["local"].sha256)
     elif back.stopped and back.target:
-        back.block_new_links()  # the first block may end before the rollback does
+        abandon_new_links(run)  # the first block may end before the rollback does
         run.wait_for(writable=True, deadline=ABANDON_S)
         with contextlib.suppress(LockHeld), run.hold_locks():
             roll_back(run, back.target)

@@ -188,7 +188,8 @@ def abandon_new_links(run: NodeRun) -> None:
 
     They may lose packets between the members too, and a console can only roll back through /etc/pve.
     """
-    rounds, back = run.rounds_before + run.rounds, run.step_back
+    back = run.step_back
+    rounds = run.rounds_before + run.rounds
     links = conf.parse(rounds[-1].step.conf).links() if rounds else {}
     old = [row[run.node_name] for row in back.before.node(run.node_name).running.values()]
     new = {n: link for n, link in links.items() if canonical(link["addresses"][run.node_name]) not in old}

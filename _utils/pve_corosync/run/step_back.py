@@ -52,9 +52,9 @@ class StepBack:
         self.target: RollbackTarget | None = None
         #: since when no write is known, on the run's clock; None until a step or a start has begun.
         self.unproven_since: float | None = None
-        self.has_begun_write = False  #: whether the members were told to test their writes since then
+        self.has_begun_write = False  #: whether ``corosync.begin_write`` was called since then
         self.has_acted = False
-        #: has the members block the links that the command has added. Only a member's console sets it.
+        #: has the members block the links that the command has added. Only a run on a member sets it.
         self.block_new_links: Callable[[], None] = lambda: None
         self.is_rejoin = False  #: the command only starts its console's node
         #: the nodes whose Corosync has been stopped, and is meant to stay so.
