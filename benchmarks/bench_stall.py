@@ -9,16 +9,21 @@ from lab.host import REPO
 from lab.network import PUBLIC
 from tests.support import stalling_node
 from tests.support.chased_lab import ChasedLab, Fault
-from tests.support.stalling_node import NODE
+from tests.support.stalling_node import NODE, PERCENT
 
 #: a failover or a rejoin connects the node. In the other cases its only link turns lossy, and the public
 #: network is worse. In ``dead-spare`` that is silent, so the watch tries it first. ``reboot`` has the time
-#: of the second stall, after the stopped node has booted.
-CASES = ("failover", "rejoin", "rejoin-ssh", "cable", "dead-spare", "reboot")
+#: of the second stall, after the stopped node has booted. In ``console`` the public network turns lossy
+#: between all nodes, while a member's console fails over to it.
+CASES = ("failover", "console", "rejoin", "rejoin-ssh", "cable", "dead-spare", "reboot")
 
 
 def play_case(lab, case):
     """Play one case on a healthy cluster, and yield the majority's longest time without a write."""
+    if case == "console":
+        lab.salt_run("corosync.watch", "pause=600", check=True)
+        yield stalling_node.play_console(lab, lambda: lab.inject(PUBLIC, Fault("loss", PERCENT, None)))
+        return
     if case.startswith("rejoin"):
         lab.salt_run("corosync.watch", "pause=600", check=True)
         if case == "rejoin-ssh":  # SSH has to cross the lossy cable too

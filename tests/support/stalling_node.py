@@ -56,6 +56,25 @@ def play_failover(lab):
         return await_step_back(lab, monitor, since)
 
 
+def play_console(lab, lose_packets):
+    """The node has lost its only link. A member's console fails over, and the public network turns lossy."""
+
+    def read_file():
+        return lab.read(MAJORITY[0], "/etc/corosync/corosync.conf")
+
+    lab.cut("vrack", NODE)
+    wait_for(lambda: not lab.quorate(NODE) and all(map(lab.writable, MAJORITY)), LIMIT_S, what="the majority")
+    before = read_file()
+    with StabilityMonitor(lab, MAJORITY) as monitor, ThreadPoolExecutor(1) as pool:
+        since = time.time()
+        words = ["salt-call", "--local", "corosync.failover"]
+        command = pool.submit(lab.exec, MAJORITY[0], words, timeout=2 * LIMIT_S)
+        wait_for(lambda: command.done() or read_file() != before, LIMIT_S, every=0.05, what="the first step")
+        lose_packets()
+        assert "went-back" in command.result().stdout, command.result().stdout
+        return await_step_back(lab, monitor, since)
+
+
 @contextlib.contextmanager
 def close_test_ports(lab):
     lab.exec(NODE, ["nft", "-f", "-"], stdin=CLOSED_PORTS, check=True)
