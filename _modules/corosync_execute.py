@@ -434,11 +434,13 @@ def step_back(request: Text) -> dict:
     """Stop Corosync on this node because it stalls the other nodes, or undo that; return the request.
 
     :param request: The JSON object ``{"action"}``, encoded as for ``abandon_links``. The action is ``stop``,
-        ``start``, or ``restore`` with the ``digest`` of an earlier local corosync.conf to put back. With the
-        ``txn`` of a run, the node leaves that run, whose lock would hinder a rejoin if the run died.
+        ``start``, ``restore`` with the ``digest`` of an earlier local corosync.conf to put back, or
+        ``unblock``, which ends a member's ``abandon_links``. With the ``txn`` of a run, the node leaves that
+        run, whose lock would hinder a rejoin if the run died.
     """
     actions = {"stop": stepping_back.stop_corosync, "start": stepping_back.start_corosync}
     actions["restore"] = lambda: stepping_back.restore_file(order.get("digest"))
+    actions["unblock"] = link_block.lift
     with shell.open_request(request, "action") as order:
         act = actions[order["action"]]
     act()

@@ -105,7 +105,8 @@ def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     if back.joiners and run.node_name in back.members:
         members = run.observed.toward(run.request.layout, [*run.request.skip, *back.joiners])
         back.target = find_rollback_target(run.request.config, members)
-        back.block_new_links = lambda: abandon_new_links(run)
+    if back.target:  # without a rollback, the writes would stall again at the block's end
+        back.block_new_links = lambda: abandon_new_links(run, grace=0)
     with contextlib.suppress(SteppedBack):
         result = start_corosync(run, findings) if starts else change_layout(run, findings)
         if not back.check(run):

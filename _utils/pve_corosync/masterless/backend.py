@@ -33,7 +33,6 @@ from pve_corosync.masterless import local_step, node_request, node_run
 from pve_corosync.node import daemon, etc_pve_client, peers, ping, runs, subprocesses, systemd_timer
 from pve_corosync.plan.plan import Step
 from pve_corosync.render.wrapping import wrap_text
-from pve_corosync.run.backend import encode_request
 from pve_corosync.verification import step_effects
 
 log = logging.getLogger(__name__)
@@ -242,9 +241,6 @@ class LocalBackend(base.BaseBackend):
             return self._test_links(nodes, kwarg, on_response or (lambda name, answer: None))
         if function == "corosync.follow_phase":
             return self.sight.peers.salt_all(nodes, function, kwarg | {"pillar": self.pillar}, wait)
-        if function == "corosync.abandon_links":
-            answers = {own: self._here(function, encode_request(**kwarg))} if own in nodes else {}
-            return answers | self.sight.peers.salt_all({*nodes} - {own}, function, kwarg, wait)
         if function == "pve_firewall.close_ports":
             answers = {own: self._here(function, kwarg)} if own in nodes else {}
             return answers | self.sight.peers.salt_all({*nodes} - {own}, function, kwarg, wait)
@@ -253,7 +249,7 @@ class LocalBackend(base.BaseBackend):
             return self.sight.peers.salt_all({*nodes} - {own}, function, call, wait) | {
                 own: self._here(function, kwarg)
             }
-        if function in ("corosync.try_write", "corosync.step_back"):
+        if function in ("corosync.try_write", "corosync.step_back", "corosync.abandon_links"):
             return self._call_here_first(nodes, function, kwarg, wait, grace)
         if function == "corosync.time_write":
             return self._time_writes(nodes)
@@ -296,7 +292,7 @@ class LocalBackend(base.BaseBackend):
         def ask(name: str) -> dict:
             if name == own:
                 return self._here(function, kwarg)
-            is_needless = own in nodes and has_written.wait(1.0)
+            is_needless = function == "corosync.try_write" and own in nodes and has_written.wait(1.0)
             return {} if is_needless else self.sight.peers.salt(name, function, call, wait)
 
         pool = ThreadPoolExecutor(len(nodes))

@@ -38,6 +38,7 @@ from pve_corosync.plan.steps import PVE_DEADLINE_S, SHORTEST_DEADLINE_S
 from pve_corosync.results import Result, is_success
 from pve_corosync.run import write_guards
 from pve_corosync.run.apply import BACK
+from pve_corosync.run.backend import encode_request
 from pve_corosync.run.layout_run import NOT_GATHERED, make_not_reached_finding
 from pve_corosync.run.plan_report import describe_plan, describe_steps
 from pve_corosync.run.request_commands import format_command, format_console_move, format_master_command
@@ -183,10 +184,12 @@ def roll_back(run: NodeRun, target: RollbackTarget) -> None:
     Rollback(run).carry_out(target, way, lambda: _plan_and_execute(way, way.refresh_facts()))
 
 
-def abandon_new_links(run: NodeRun) -> None:
+def abandon_new_links(run: NodeRun, grace: float | None = None) -> None:
     """Have a stalled majority block the links that this run has added.
 
     They may lose packets between the members too, and a console can only roll back through /etc/pve.
+
+    :param grace: The seconds to wait for the other members' blocks after this node's; None for no limit.
     """
     back = run.step_back
     rounds = run.rounds_before + run.rounds
@@ -198,8 +201,8 @@ def abandon_new_links(run: NodeRun) -> None:
         for name in back.members
     }
     if new:
-        call = {"ends": {"links": [*new], "sockets": sockets}}
-        run.ask(back.members, "corosync.abandon_links", call, ABANDON_S)
+        call = encode_request(ends={"links": [*new], "sockets": sockets})
+        run.backend.call_nodes(back.members, "corosync.abandon_links", call, ABANDON_S, grace=grace)
 
 
 def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:
@@ -210,7 +213,7 @@ def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:
     any two nodes still use an unstable link.
     """
     peers = [name for name in run.request.nodes if name != run.node_name]
-    run.ask(peers, "corosync.abandon_links", {"ends": ends}, ABANDON_S)
+    run.ask(peers, "corosync.abandon_links", encode_request(ends=ends), ABANDON_S)
 
 
 def _end_incomplete(run: NodeRun) -> Result:

@@ -55,7 +55,7 @@ class StepBack:
         self.has_begun_write = False  #: whether ``corosync.begin_write`` was called since then
         self.has_acted = False
         #: has the members block the links that the command has added. Only a run on a member sets it.
-        self.block_new_links: Callable[[], None] = lambda: None
+        self.block_new_links: Callable[[], None] | None = None
         self.is_rejoin = False  #: the command only starts its console's node
         #: the nodes whose Corosync has been stopped, and is meant to stay so.
         self.stopped: list[str] = []
@@ -123,7 +123,8 @@ class StepBack:
         """Stop Corosync on the joiners, and start it again if the writes do not return."""
         self.has_acted = True
         self.stopped = self.joiners  # a node may have stopped although its answer is lost
-        self.block_new_links()
+        if self.block_new_links:
+            self.block_new_links()
         self.order(run, "stop", self.stopped, txn=run.txn)
         if self.target:
             request = run.request.with_skipped(self.stopped)
@@ -156,6 +157,9 @@ class StepBack:
             self._start_joiners(run)
 
     def _start_joiners(self, run: Run) -> None:
+        if self.block_new_links:  # the joiners have no other link
+            call = encode_request(action="unblock")
+            run.backend.call_nodes(self.members, "corosync.step_back", call, ORDER_S, grace=0)
         self.outcome = "unconfirmed" if self.order(run, "start", self.stopped) else "in-vain"
         self.stopped = []
 

@@ -216,3 +216,5 @@ def test_abandon_links_blocks_a_link_unless_it_is_the_last(staged, read_rules, d
     result = staged.salt["corosync.abandon_links"](json.dumps({"ends": TRIAL}).encode().hex())
     is_blocked = any("198.51.100.10 . 5407 timeout 30s" in line for line in read_rules())
     assert result["blocked"] == is_blocked == (not dead_links)
+    staged.salt["corosync.step_back"](json.dumps({"action": "unblock"}).encode().hex())
+    assert (read_rules()[-1:] == ["delete table inet pve_corosync_block"]) == is_blocked

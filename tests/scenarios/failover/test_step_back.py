@@ -381,6 +381,39 @@ def test_a_node_is_started_again_if_a_member_goes_off_in_the_rollback():
         assert list_writers(world) == ["pve1", "pve3"]
 
 
+def fail_over_on_a_member(world, strike):
+    """The spare network turns lossy as pve1 follows pve3 onto it, and ``strike`` precedes the stop."""
+    world.has_master = False
+    world.type(CONSOLE, ["pve3"])
+    world.on_change = lambda: lose_public()(world)
+    step_back = world.nodes.corosync_step_back
+
+    def strike_and_stop(name, request):
+        world.nodes.corosync_step_back, world.on_change = step_back, lambda: None
+        strike(world)
+        return step_back(name, request)
+
+    world.nodes.corosync_step_back = strike_and_stop
+    return world.type(CONSOLE, ["pve1"])[0]
+
+
+def test_a_console_lifts_its_block_for_a_node_whose_vote_is_needed_again():
+    with open_cut_cable() as world:
+        report = fail_over_on_a_member(
+            world, lambda world: (world.power_off("pve2"), world.sim.repair("public"))
+        )
+        assert world.nodes.blocks and "stepped-back" in list_codes(report)
+        assert list_writers(world) == ["pve1", "pve3"]
+
+
+def test_a_console_that_cannot_roll_back_blocks_no_link(monkeypatch):
+    """The block would end after 30 s, so writes under it would not show that the stop has helped."""
+    monkeypatch.setattr("pve_corosync.masterless.apply.find_rollback_target", lambda *_: None)
+    with open_cut_cable() as world:
+        fail_over_on_a_member(world, lambda world: None)
+        assert list_writers(world) == MAJORITY and is_stopped(world) and not world.nodes.blocks
+
+
 def test_one_of_two_stopped_nodes_does_not_repeat_its_join_at_boot():
     with open_world("guide/5/generated") as world:
         world.sim.dead = {("private", node, peer) for node in ("pve4", "pve5") for peer in ALL}

@@ -633,8 +633,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
         self.wait_in_step(name, min(seconds, step["deadline_s"]))
         return seconds <= step["deadline_s"] and not self.is_interrupted(name)
 
-    def corosync_abandon_links(self, name, request=None, ends=None):
-        self.block(name, ends or json.loads(bytes.fromhex(request))["ends"], link_block.ABANDONED_S)
+    def corosync_abandon_links(self, name, request):
+        self.block(name, json.loads(bytes.fromhex(request))["ends"], link_block.ABANDONED_S)
         return {"blocked": True}
 
     def corosync_outcome(self, name, txn, number, phase, wait=0):

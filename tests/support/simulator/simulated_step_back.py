@@ -86,6 +86,9 @@ class StepBackFunctions:
             digests = {files.sha256(text.encode("latin-1")): text for text in self.earlier_files}
             daemon.local = digests.get(order["digest"], daemon.local)
             return order
+        if order["action"] == "unblock":
+            self.sim.muted = frozenset(end for end in self.sim.muted if end[1] != name)
+            return order
         if order["action"] == "start":
             error = self.run_on_node(name, step_back.start_corosync)
             if daemon.qdevice["enabled"]:

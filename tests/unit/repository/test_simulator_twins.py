@@ -13,7 +13,7 @@ from tests.support.source_trees import nodes, tree
 
 REAL = {name.replace(".", "_"): found for name, found in list_execution_functions().items()}
 #: twins that also serve a node's calls without Salt, which pass what the real function gets in ``request``.
-DECODED = {"corosync_follow_phase": {"layout", "skip", "force", "phase"}, "corosync_abandon_links": {"ends"}}
+DECODED = {"corosync_follow_phase": {"layout", "skip", "force", "phase"}}
 #: twins whose keys are the names of storages.
 KEYED_BY_NAMES = ("corosync_storage_states",)
 #: the files of the package in which a function computes the keys of its answer.
