@@ -105,7 +105,6 @@ def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     if back.joiners and run.node_name in back.members:
         members = run.observed.toward(run.request.layout, [*run.request.skip, *back.joiners])
         back.target = find_rollback_target(run.request.config, members)
-    if back.target:  # without a rollback, the writes would stall again at the block's end
         back.block_new_links = lambda: abandon_new_links(run, grace=0)
     with contextlib.suppress(SteppedBack):
         result = start_corosync(run, findings) if starts else change_layout(run, findings)
@@ -114,7 +113,7 @@ def _change_node(run: NodeRun, findings: list[Finding]) -> Result:
     if run.node_name in back.stopped:
         back.order(run, "restore", [run.node_name], digest=before.copies["local"].sha256)
     elif back.stopped and back.target:
-        abandon_new_links(run)  # the first block may end before the rollback does
+        abandon_new_links(run, grace=ABANDON_S)  # the first block may end before the rollback does
         run.wait_for(writable=True, deadline=ABANDON_S)
         with contextlib.suppress(LockHeld), run.hold_locks():
             roll_back(run, back.target)

@@ -13,6 +13,7 @@ import json
 import logging
 import threading
 import time
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from concurrent import futures
 from concurrent.futures import ThreadPoolExecutor
@@ -142,6 +143,8 @@ class LocalBackend(base.BaseBackend):
         self.finished_runs = frozenset(over)
         self.sight = Sight(request, functions)
         self.lock: etc_pve_client.Lock | None = None
+        #: keep the orders to each peer in sequence, so that no slow block arrives after its lifting.
+        self._order_locks: dict[str, threading.Lock] = defaultdict(threading.Lock)
 
     def gather(self, own: dict | None = None) -> tuple[Cluster, list]:
         """Return what this node can see of all, without the locks of dead runs, and findings."""
@@ -292,7 +295,10 @@ class LocalBackend(base.BaseBackend):
         def ask(name: str) -> dict:
             if name == own:
                 return self._here(function, kwarg)
-            is_needless = function == "corosync.try_write" and own in nodes and has_written.wait(1.0)
+            if function != "corosync.try_write":
+                with self._order_locks[name]:
+                    return self.sight.peers.salt(name, function, call, wait)
+            is_needless = own in nodes and has_written.wait(1.0)
             return {} if is_needless else self.sight.peers.salt(name, function, call, wait)
 
         pool = ThreadPoolExecutor(len(nodes))

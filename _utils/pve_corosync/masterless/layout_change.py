@@ -184,12 +184,12 @@ def roll_back(run: NodeRun, target: RollbackTarget) -> None:
     Rollback(run).carry_out(target, way, lambda: _plan_and_execute(way, way.refresh_facts()))
 
 
-def abandon_new_links(run: NodeRun, grace: float | None = None) -> None:
+def abandon_new_links(run: NodeRun, grace: float) -> None:
     """Have a stalled majority block the links that this run has added.
 
     They may lose packets between the members too, and a console can only roll back through /etc/pve.
 
-    :param grace: The seconds to wait for the other members' blocks after this node's; None for no limit.
+    :param grace: The seconds to wait for the other members' blocks after this node's.
     """
     back = run.step_back
     rounds = run.rounds_before + run.rounds

@@ -403,15 +403,17 @@ def test_a_console_lifts_its_block_for_a_node_whose_vote_is_needed_again():
             world, lambda world: (world.power_off("pve2"), world.sim.repair("public"))
         )
         assert world.nodes.blocks and "stepped-back" in list_codes(report)
-        assert list_writers(world) == ["pve1", "pve3"]
+        assert list_writers(world) == ["pve1", "pve3"] and world.nodes.clock < world.nodes.blocked_until
 
 
-def test_a_console_that_cannot_roll_back_blocks_no_link(monkeypatch):
+def test_a_console_that_cannot_roll_back_blocks_only_until_the_stop(monkeypatch):
     """The block would end after 30 s, so writes under it would not show that the stop has helped."""
     monkeypatch.setattr("pve_corosync.masterless.apply.find_rollback_target", lambda *_: None)
     with open_cut_cable() as world:
-        fail_over_on_a_member(world, lambda world: None)
-        assert list_writers(world) == MAJORITY and is_stopped(world) and not world.nodes.blocks
+        writers = []
+        fail_over_on_a_member(world, lambda world: writers.extend(list_writers(world)))
+        assert writers == list_writers(world) == MAJORITY and is_stopped(world)
+        assert not world.sim.muted and world.nodes.clock < world.nodes.blocked_until
 
 
 def test_one_of_two_stopped_nodes_does_not_repeat_its_join_at_boot():

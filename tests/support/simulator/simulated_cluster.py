@@ -317,7 +317,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
                 self.clock, now = begun + takes, self.clock
                 on_response(name, answers[name])
                 self.clock = now
-        patience = min(wait, takes + grace) if answers and grace else wait
+        patience = min(wait, takes + grace) if answers and grace is not None else wait
         self.clock = begun + (takes if len(answers) == len(nodes) else patience)
         return answers
 

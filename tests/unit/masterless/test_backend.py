@@ -1,6 +1,6 @@
 """A console's calls to its peers while one of them stalls the others."""
 
-import functools
+import queue
 import threading
 from unittest import mock
 
@@ -26,22 +26,26 @@ def test_a_test_write_waits_for_a_slow_login_only_briefly_after_the_first_answer
     assert answers.keys() == {"pve1", "pve4"}
 
 
-def test_a_block_without_grace_reaches_a_slow_member_but_does_not_wait_for_it():
-    is_over, has_blocked = threading.Event(), threading.Event()
+def test_a_slow_member_delays_no_block_and_gets_its_orders_in_sequence():
+    has_begun, is_over, received = threading.Event(), threading.Event(), queue.Queue()
 
-    def salt(*_call):
-        is_over.wait(30)
-        has_blocked.set()
-        return {"return": {"blocked": True}, "success": True}
+    def salt(_name, function, *_call):
+        if function == "corosync.abandon_links":
+            has_begun.set()
+            is_over.wait(30)
+        received.put(function)
+        return {"return": {}, "success": True}
 
-    backend = mock.Mock()
-    backend.request.node_name, backend.sight.peers.salt = "pve1", salt
-    backend._here.return_value = {"return": {"blocked": True}, "success": True}
-    backend._call_here_first = functools.partial(LocalBackend._call_here_first, backend)
-    call = {"request": b'{"ends": {}}'.hex()}
-    answers = LocalBackend.call_nodes(backend, ["pve1", "pve2"], "corosync.abandon_links", call, 9, grace=0)
+    request = mock.Mock(node_name="pve1")
+    with mock.patch.multiple("pve_corosync.masterless.backend", Sight=mock.DEFAULT, NodeJournal=mock.DEFAULT):
+        backend = LocalBackend(request, {}, (), "run1")
+    backend.sight.peers.salt = salt
+    orders = ["corosync.abandon_links", "corosync.step_back"]
+    for function in orders:
+        answers = backend.call_nodes(["pve1", "pve2"], function, {"request": b"{}".hex()}, 9, grace=0.1)
+        assert answers.keys() == {"pve1"} and has_begun.wait(30)
     is_over.set()
-    assert answers.keys() == {"pve1"} and has_blocked.wait(30)
+    assert [received.get(timeout=30) for _ in orders] == orders
 
 
 @pytest.mark.parametrize(("writer", "asked"), [("pve1", {"pve1", "pve3"}), ("pve3", {"pve3"})])
