@@ -25,6 +25,13 @@ TIMEOUT_S = 60.0
 #: after 80 s.
 START_TIMEOUT_S = 100.0
 POLL_S = 0.1
+#: the firewall service, which needs a reload because it caches the local network in its process
+#: (PVE/Firewall.pm local_network). A reload re-executes the service and keeps the rules; a stop or restart
+#: removes the rules (pve-firewall.service).
+FIREWALL = "pve-firewall"
+#: reloads the firewall, for which every failover waits. The unit's reload command does no more than this
+#: (PVE/Daemon.pm), but loads all Perl modules first, which doubles the time.
+SIGNAL_FIREWALL = ["systemctl", "kill", "--kill-whom=main", "--signal=HUP", f"{FIREWALL}.service"]
 
 Outcome = Literal["reloaded", "restarted"]
 
@@ -100,7 +107,7 @@ def _replace_image(name: str, pid: int, patience: float) -> None:
         # Send no second SIGHUP if one is pending. That one causes the reload too, and the second might arrive
         # while the daemon is loading, and kill it.
         if not _has_unhandled_signal(pid) and _is_current(image):
-            _run(command)
+            _run(SIGNAL_FIREWALL if name == FIREWALL else command)
         text = "it has the signal, and reloads when its current work ends"
         try:
             poll_until(lambda: text if _is_current(image) else "", patience, POLL_S)

@@ -19,12 +19,9 @@ from pve_corosync.node import (
     subprocesses,
 )
 from pve_corosync.node.processes import ProcessTable
+from pve_corosync.node.service_reload import FIREWALL
 from pve_corosync.tools import corosync, system
 
-#: the firewall service, which needs a reload because it caches the local network in its process
-#: (PVE/Firewall.pm local_network). A reload re-executes the service and keeps the rules; a stop or restart
-#: removes the rules (pve-firewall.service).
-FIREWALL = "pve-firewall"
 #: the file that records the last reload of pve-firewall: the start times of pve-firewall and pve-cluster, and
 #: the node's address.
 STAMP = f"{files.STATE_DIR}/services-looked.json"

@@ -46,6 +46,7 @@ case $1 in
               printf 'MainPID=%s\\nCanReload=yes\\n\\n' $pid ;;
           esac; done ;;
     reload-or-restart) sleep 0.2; kill -HUP $pid; [ ! -e "$WORLD/twice" ] || { sleep 0.4; kill -HUP $pid; } ;;
+    kill) kill -HUP $pid ;;
     start) touch "$WORLD/started" ;;
 esac
 """
@@ -107,6 +108,13 @@ def reload():
 def test_a_reload_ends_when_the_daemon_is_back(service):
     assert reload() == "reloaded" and service.is_back(1)
     assert reload() == "reloaded" and service.is_back(2)
+
+
+def test_the_firewall_gets_its_signal_without_the_slow_reload_command(service):
+    service.node.tool("systemctl", SYSTEMCTL.replace("pvestatd", "pve-firewall"))
+    for times in (1, 2):
+        assert service_reload.reload_service("pve-firewall") == "reloaded" and service.is_back(times)
+    assert service.node.calls("systemctl reload") == []
 
 
 def test_while_dpkg_runs_a_reload_stays_owed(service):
