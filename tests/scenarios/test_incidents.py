@@ -46,6 +46,10 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "the pillar wants the other layout, and the link with strict pings turns lossy": (
+        """home lab, cable as link 1/2/generated: leave_lossy_links is on; operator;
+        lan loses 30 % before the first step; the pillar wants degraded; operator"""
+    ),
     "the spare network turns lossy between all nodes as a member's console begins": """guide/3/generated:
         the master is cut off; private fails on pve3; public loses 30 % before the first step;
         hasty operator""",

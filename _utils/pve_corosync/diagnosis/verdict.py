@@ -482,6 +482,8 @@ def unchecked(case: Diagnosis) -> Conclusion | None:
     if not bad:
         return None
     if [*bad] == [checklist.OPTIONS]:
+        if case.active_layout and not case.position.pin:
+            return None  # the pillar wants another layout, and nothing is gained by adjusting this one first
         without_key = case.observed.toward(replace(layout, leaves_lossy_links=False), case.skip)
         if checklist.passed(checklist.checklist(without_key, [checklist.OPTIONS])):
             return case.conclude("pillar-changed", "changed/timers", case.apply_command(case.active_layout))

@@ -6,6 +6,7 @@ from pve_corosync.findings import errors
 from tests.support.incidents.drawing import draw_sequence
 from tests.support.incidents.lossy_links import FIRST_SEED
 from tests.support.incidents.player import play
+from tests.support.simulator import protected_cluster
 from tests.support.simulator.confirmations import let_confirmation_expire
 from tests.support.simulator.network_designs import DESIGNS, build_site
 
@@ -290,3 +291,10 @@ def test_announced_work_waits_for_a_link_whose_loss_filters_hide(site, skip):
     site.sim.losses = {}
     site.world.settle()
     assert run(site, work)["result"] == "reached"
+
+
+def test_status_leads_to_the_pillars_new_layout_instead_of_removing_the_strict_pings():
+    with protected_cluster.open_cluster() as world:
+        world.pillar["layout"] = "degraded"
+        verdict = protected_cluster.run(world, "status")["verdict"]
+        assert (verdict["kind"], verdict["command"]) == ("away", "salt-run corosync.failover degraded")
