@@ -130,8 +130,9 @@ class StepBack:
             request = run.request.with_skipped(self.stopped)
             if self.has_own_fault(complete_facts(request, run.backend, run.backend.gather()[0])):
                 return  # only the rollback brings the writes back
-        else:
-            self._unblock(run)  # no rollback follows, so the writes must pass on the new links too
+        elif self.block_new_links:  # no rollback follows, so the writes must pass on the new links too
+            self._unblock(run, grace=WAIT_S)
+            run.backend.sleep(HANGING_S)  # for these links to connect again
         for _round in range(REJOIN_ROUNDS if self.is_rejoin else 1):
             tests = try_writes(run, self.members, 1.5 * self.stall_s)
             if any(test["can_write"] for test in tests.values()):
@@ -158,13 +159,13 @@ class StepBack:
         if all(versions.get(name) == max(versions.values(), default=0) for name in self.stopped):
             self._start_joiners(run)
 
-    def _unblock(self, run: Run) -> None:
-        if self.block_new_links:
-            call = encode_request(action="unblock")
-            run.backend.call_nodes(self.members, "corosync.step_back", call, ORDER_S, grace=0)
+    def _unblock(self, run: Run, grace: float) -> None:
+        call = encode_request(action="unblock")
+        run.backend.call_nodes(self.members, "corosync.step_back", call, ORDER_S, grace=grace)
 
     def _start_joiners(self, run: Run) -> None:
-        self._unblock(run)
+        if self.block_new_links:
+            self._unblock(run, grace=0)
         self.outcome = "unconfirmed" if self.order(run, "start", self.stopped) else "in-vain"
         self.stopped = []
 

@@ -114,7 +114,8 @@ def test_the_firewall_gets_its_signal_without_the_slow_reload_command(service):
     service.node.tool("systemctl", SYSTEMCTL.replace("pvestatd", "pve-firewall"))
     for times in (1, 2):
         assert service_reload.reload_service("pve-firewall") == "reloaded" and service.is_back(times)
-    assert service.node.calls("systemctl reload") == []
+    signal_main = "systemctl kill --kill-whom=main --signal=HUP pve-firewall.service"
+    assert service.node.calls("systemctl kill") + service.node.calls("systemctl reload") == [signal_main] * 2
 
 
 def test_while_dpkg_runs_a_reload_stays_owed(service):

@@ -416,6 +416,13 @@ def test_a_console_that_cannot_roll_back_blocks_only_until_the_stop(monkeypatch)
         assert not world.sim.muted and world.nodes.clock < world.nodes.blocked_until
 
 
+def test_a_console_that_cannot_roll_back_starts_the_node_if_the_members_own_path_is_lossy(monkeypatch):
+    monkeypatch.setattr("pve_corosync.masterless.apply.find_rollback_target", lambda *_: None)
+    with open_cut_cable() as world:
+        report = fail_over_on_a_member(world, lose_public(None))
+        assert report["findings"][0]["data"]["outcome"] == "in-vain" and not is_stopped(world)
+
+
 def test_one_of_two_stopped_nodes_does_not_repeat_its_join_at_boot():
     with open_world("guide/5/generated") as world:
         world.sim.dead = {("private", node, peer) for node in ("pve4", "pve5") for peer in ALL}
