@@ -132,7 +132,7 @@ class StepBack:
                 return  # only the rollback brings the writes back
         elif self.block_new_links:  # no rollback follows, so the writes must pass on the new links too
             self._unblock(run, grace=WAIT_S)
-            run.backend.sleep(HANGING_S)  # for these links to connect again
+            run.backend.sleep(self.stall_s / 2)  # they connect again within a token timeout
         for _round in range(REJOIN_ROUNDS if self.is_rejoin else 1):
             tests = try_writes(run, self.members, 1.5 * self.stall_s)
             if any(test["can_write"] for test in tests.values()):
