@@ -63,9 +63,12 @@ class ProgressScreen:
         else:
             self._show_result(plan)
 
-    def show_choice(self, text: str) -> None:
-        """Show which layout the run has chosen, and why."""
-        self._show_line(text)
+    def show_line(self, text: str) -> None:
+        """Show a line, such as the chosen layout or the return of quorum, below the phase's title."""
+        if self._is_title_due:
+            self._show_result(format_message("phase-under-way"))
+        self._last_write = self.elapsed()
+        self._write(_format_line(self._last_write, text) + "\n")
 
     def show_warning(self, text: str) -> None:
         """Show an urgent line, once."""
@@ -78,26 +81,14 @@ class ProgressScreen:
         if self.elapsed() - self._last_write > SLOW_S:
             self._show_detail(text)
 
-    def show_quorum_back(self) -> None:
-        self._show_line(format_message("quorum-back"))
-
-    def show_writable(self) -> None:
-        self._show_line(format_message("writes-back"))
-
     def _show_detail(self, text: str) -> None:
         if text.strip():
             self._has_details = True
-            self._show_line(text.strip())
+            self.show_line(text.strip())
 
     def _show_result(self, text: str) -> None:
         self._is_title_due = False
-        self._show_line(f"{self._title}: {text}")
-
-    def _show_line(self, text: str) -> None:
-        if self._is_title_due:
-            self._show_result(format_message("phase-under-way"))
-        self._last_write = self.elapsed()
-        self._write(_format_line(self._last_write, text) + "\n")
+        self.show_line(f"{self._title}: {text}")
 
 
 def _format_line(seconds: float, text: str) -> str:

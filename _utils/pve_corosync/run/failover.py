@@ -369,7 +369,7 @@ class FailoverRun:
         self.request = self.request.with_chosen_layout(choice.layout)
         self.choice = choice.reason
         if choice.reason:
-            self.screen.show_choice(choice.reason)
+            self.screen.show_line(choice.reason)
 
     def _list_phases_to_repeat(self, pending: list[FailoverPhase]) -> list[FailoverPhase]:
         """Return the phases to run after a switch of layout: the links, and all phases begun or pending."""
@@ -384,7 +384,7 @@ class FailoverRun:
         :returns: The outcome of the failed phase, with the result of the rollback added to its report.
         """
         cause = make_failure_finding(self.guard)["text"]
-        self.screen.show_choice(
+        self.screen.show_line(
             format_message("going-back", target=rollback.describe_target(target), cause=cause)
         )
         given = replace(

@@ -6,6 +6,7 @@ from collections.abc import Collection
 from typing import Any
 
 from pve_corosync.cluster.step_outcome import StepOutcome, decode_outcome
+from pve_corosync.messages import format_message
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import Report
 from pve_corosync.run.backend import MasterBackend, ResponseCallback
@@ -101,8 +102,8 @@ class ProgressBackend:
         lost = self.quorum_lost or outcome.get("without_quorum_s")
         if lost and not self.quorum_after_s and outcome["seen"].get("quorate") is True:
             self.quorum_after_s = self.screen.elapsed()
-            self.screen.show_quorum_back()
+            self.screen.show_line(format_message("quorum-back"))
         # Rely on the step's test write. The mode bits of /etc/pve show it as writable some seconds too early.
         if "writable" in outcome["seconds"] and self.quorum_after_s and not self.writable_after_s:
             self.writable_after_s = self.screen.elapsed()
-            self.screen.show_writable()
+            self.screen.show_line(format_message("writes-back"))
