@@ -8,30 +8,35 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.members.guest_survey import read_guest_paths
 from pve_corosync.members.nodelist_entry import get_running_peers
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
-from pve_corosync.run import guest_disks
+
+#: the part of what ``pvesr.end_receives`` returns that says whether there was a replication.
+ENDED_SCHEMA = {"ended!": [response_schemas.plain]}
 
 
 def end_receives(run: Procedure, nodes: Iterable[str], vmids: list[str]) -> bool:
     """End the replications that some nodes are receiving into the disks of some guests.
 
     Return whether there was any. One whose stream has not begun is ended too, although ZFS does not show it.
+    No disk is rolled back.
 
     :raises Stopped: A node has failed to do so. All other nodes have been called by then.
     """
     errors = []
     acts = run.acts
+    wait = run.settings["exit_timeout"]
     for node in nodes if vmids else ():
         started = run.backend.elapsed()
-        has_ended, error = guest_disks.end_receives(run.backend, node, vmids)
-        if error:
-            errors.append(f"{node}: {error}")
-        elif has_ended:
+        answers, failures = run.ask([node], "pvesr.end_receives", {"guests": vmids}, wait, form=ENDED_SCHEMA)
+        if failures.get(node):
+            errors.append(f"{node}: {failures[node]}")
+        elif answers and answers[node]["ended"]:
             text = format_message("recover/end-receives", guests=vmids)
             run.backend.report_progress(text)
             run.note_act(run.add_row(text, [node], {}, started))

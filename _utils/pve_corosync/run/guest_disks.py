@@ -81,20 +81,6 @@ def add_needs(backend: MasterBackend, survey: GuestSurvey, nodes: Iterable[str])
     return replace(survey, provided=_ask(backend, nodes, "pve_guests.check_needs", schema, needs=needs)[0])
 
 
-def end_receives(backend: MasterBackend, node: str, vmids: list[str]) -> tuple[bool, str]:
-    """Have a node end the replications that it is receiving for guests, without rolling the disks back.
-
-    :returns: ``(ended, error)``. ``ended`` says whether there was any such replication. ``error`` is "" on
-        success.
-    """
-    answers, errors = _ask(
-        backend, [node], "pvesr.end_receives", {"ended!": [response_schemas.plain]}, guests=vmids
-    )
-    if errors:
-        return False, errors[node]
-    return bool(answers[node]["ended"]), ""
-
-
 def add_diverged_copies(backend: MasterBackend, cluster: Cluster) -> Cluster:
     """Return the cluster with ``diverged_copies``, for replication jobs whose ends have no common snapshot.
 
