@@ -14,7 +14,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.plan import phases
+from pve_corosync.run.backend import ask_nodes
 from pve_corosync.watch.mails import queue_notice
 from pve_corosync.watch.state import DAY_S
 from pve_corosync.watch.store import WatchStore
@@ -32,17 +32,12 @@ def restore(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore, obs
         return
     ready = [node for name, node in observed.answered.items() if node.writable and name not in managed.skip]
     exposed = [node.name for node in ready if node.has_open_ports]
-    if errors := _call(managed, exposed, "pve_firewall.close_ports"):
+    if errors := ask_nodes(managed, exposed, "pve_firewall.close_ports", {}, WAIT_S)[1]:
         item = found("firewall-missing", "failed", nodes=[*errors], words={"error": min(errors.values())})
         queue_notice(store, "mail-subject/ports", f"{item['text']}\n{item['remedy']}", item["code"], DAY_S)
     if nodes := [node.name for node in ready if node.lacks_access_entries]:
-        errors = _call(managed, nodes, "pve_firewall.restore_access")
+        errors = ask_nodes(managed, nodes, "pve_firewall.restore_access", {}, WAIT_S)[1]
         key = "mail/firewall-lost" if errors else "mail/firewall-restored"
         reasons = [f"{name}: {text}" for name, text in errors.items()]
         lines = [format_message(key), *reasons, format_message("firewall-rewritten/cause")]
         queue_notice(store, "mail-subject/firewall", "\n".join(lines), key, DAY_S)
-
-
-def _call(managed: ManagedCluster, nodes: list[str], function: str) -> dict[str, str]:
-    """Return ``{node: error}`` of a call."""
-    return phases.values(nodes, managed.call_nodes(nodes, function, {}, WAIT_S))[1] if nodes else {}
