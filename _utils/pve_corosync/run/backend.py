@@ -22,7 +22,8 @@ class NodeCaller(Protocol):
     """The subset of :class:`RunBackend` that is needed to measure the networks."""
 
     @property
-    def jid(self) -> str: ...
+    def jid(self) -> str:
+        """The ID of the run."""
 
     def call_nodes(self, names: Collection[str], function: str, kwarg: dict, wait: float, /) -> dict: ...
 
@@ -45,16 +46,12 @@ def encode_request(**request: object) -> dict[str, str]:
     return {"request": json.dumps(request).encode().hex()}
 
 
-class RunBackend(Protocol):
+class RunBackend(NodeCaller, Protocol):
     """The backend of any run: node calls, a clock, the journal and progress output."""
 
     #: shows an urgent line of progress, such as a notice about slow nodes. ``ProgressBackend`` replaces this
     #: function with that of its screen.
     warn: Callable[[str], None]
-
-    @property
-    def jid(self) -> str:
-        """The ID of the run."""
 
     @property
     def settings(self) -> dict[str, Any]:
