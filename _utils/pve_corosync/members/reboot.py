@@ -513,14 +513,12 @@ def _check_membership(cluster: Cluster, name: str) -> ChecklistItem:
     node = cluster.node(name)
     others = {other.nodeid for other in cluster.answered.values() if other.quorate}
     ok = node.quorate and others <= node.members
-    observed = "" if ok else format_message("reboot/no-member", node=name)
-    return {"item": "membership", "ok": ok, "seen": observed, "expected": ""}
+    return _build_item("membership", "" if ok else format_message("reboot/no-member", node=name))
 
 
 def _check_ha(run: Procedure, node: str) -> list[ChecklistItem]:
     """Return a checklist item for whether HA has moved the node's services back and started them."""
-    observed = ha_reboot.describe_unsettled(run, node)
-    return [{"item": "HA", "ok": not observed, "seen": observed, "expected": ""}]
+    return [_build_item("HA", ha_reboot.describe_unsettled(run, node))]
 
 
 def _check_all(run: Procedure, node: str) -> list[ChecklistItem]:
@@ -531,8 +529,12 @@ def _check_all(run: Procedure, node: str) -> list[ChecklistItem]:
     """
     cluster, items, accepted = run.run_exit_checklist()
     counting = "; ".join(item["text"] for item in accepted if item["code"] == "link-counting")
-    links_ready: ChecklistItem = {"item": "links ready", "ok": not counting, "seen": counting, "expected": ""}
-    return [_check_membership(cluster, node), *items, links_ready]
+    return [_check_membership(cluster, node), *items, _build_item("links ready", counting)]
+
+
+def _build_item(name: str, problem: str) -> ChecklistItem:
+    """Return a checklist item, which has passed if ``problem`` is empty."""
+    return {"item": name, "ok": not problem, "seen": problem, "expected": ""}
 
 
 def _repeat_failed_replication(run: Procedure, node: str) -> None:
