@@ -7,7 +7,6 @@ Every job of a node loads this file: what only a few of them need is imported wh
 from __future__ import annotations
 
 import contextlib
-import contextvars
 import json
 import logging
 import math
@@ -160,16 +159,10 @@ def run(argv: Sequence[str], timeout: float = 15.0, data: bytes | None = None) -
 
 def together(parts: Mapping[str, Callable[[], Any]]) -> tuple[dict[str, Any], dict[str, str]]:
     """Read parts of an answer at once; return them, None for one that could not be read, and why."""
-    from concurrent.futures import ThreadPoolExecutor  # few jobs need it
-
     # Few at a time, as most parts start a program. But each login to a silent peer waits for its timeout, and
     # these waits must not add up with the number of nodes.
-    with ThreadPoolExecutor(max_workers=max(4, math.ceil(len(parts) / 3))) as pool:
-        # the loader's dunders live in the context of the thread that Salt runs this in
-        started = {
-            name: pool.submit(contextvars.copy_context().run, _read, part) for name, part in parts.items()
-        }
-        read = {name: future.result() for name, future in started.items()}
+    workers = max(4, math.ceil(len(parts) / 3))
+    read = subprocesses.map_in_threads(lambda name: _read(parts[name]), parts, workers)
     answers = {name: value for name, (value, _) in read.items()}
     return answers, {name: problem for name, (_, problem) in read.items() if problem}
 

@@ -6,7 +6,6 @@ import json
 import logging
 import time
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from pve_corosync.cluster.ha_services import AT_REST, Services
@@ -85,8 +84,7 @@ def _query_guests(node: str, services: list[str]) -> dict[str, dict[str, Any] | 
             return {}
         return migration.parse_refusal(error) if error else answer
 
-    with ThreadPoolExecutor(WORKERS) as pool:
-        return dict(zip(services, pool.map(query, services)))
+    return subprocesses.map_in_threads(query, services, WORKERS)
 
 
 def read_last_error(service: str, seconds: float) -> str:

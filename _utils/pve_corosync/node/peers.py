@@ -13,7 +13,6 @@ import random
 import threading
 import time
 from collections.abc import Callable, Iterable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import NamedTuple, TypeVar
 
@@ -178,8 +177,7 @@ class Peers:
         if not names:
             return {}
         self._known_hosts  # noqa: B018 - asked before the threads start
-        with ThreadPoolExecutor(max_workers=len(names)) as pool:
-            return dict(zip(names, pool.map(work, names)))
+        return subprocesses.map_in_threads(work, names)
 
     @functools.cached_property
     def _known_hosts(self) -> set[str] | None:

@@ -10,10 +10,9 @@ import os
 import re
 import socket
 import ssl
-from concurrent.futures import ThreadPoolExecutor
 from typing import TypedDict
 
-from pve_corosync.node import certificate, cluster_file, etc_pve_client, files, service_reload
+from pve_corosync.node import certificate, cluster_file, etc_pve_client, files, service_reload, subprocesses
 from pve_corosync.node.wait import poll_until
 from pve_corosync.texts import decode_utf8
 from pve_corosync.tools import system
@@ -140,8 +139,7 @@ def try_handshakes(addresses: dict[str, str]) -> dict[str, str]:
     """
     if not _find_listener():
         return {}
-    with ThreadPoolExecutor(max_workers=len(addresses) or 1) as pool:
-        return dict(zip(addresses, pool.map(_find_handshake_error, addresses.values())))
+    return subprocesses.map_in_threads(lambda node: _find_handshake_error(addresses[node]), addresses)
 
 
 def _find_handshake_error(address: str) -> str:

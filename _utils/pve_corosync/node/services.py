@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextvars
 from collections.abc import Iterable
 from typing import Any
 
@@ -134,16 +133,10 @@ def _reload_services(units: dict[str, dict], unwritable_reason: str) -> dict[str
 
     Return ``{name: {"done", "why"}}``. ``why`` is empty on success.
     """
-    # Imported late, because few of the jobs that load this module need a thread pool.
-    from concurrent.futures import ThreadPoolExecutor
-
     reasons = {name: _find_reload_obstacle(name, unit, unwritable_reason) for name, unit in units.items()}
     report = {name: {"done": "left alone", "why": reason} for name, reason in reasons.items()}
     safe = [name for name in units if not reasons[name]]
-    with ThreadPoolExecutor(len(units)) as pool:
-        # Run each reload in a copy of this thread's context, from which ``files.path`` reads Salt's options.
-        started = {name: pool.submit(contextvars.copy_context().run, _reload_service, name) for name in safe}
-    return report | {name: future.result() for name, future in started.items()}
+    return report | subprocesses.map_in_threads(_reload_service, safe)
 
 
 def _reload_service(name: str) -> dict:

@@ -12,11 +12,11 @@ import contextlib
 import os
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
 from dataclasses import dataclass
-from typing import IO, Any
+from typing import IO, Any, TypeVar
 
 from pve_corosync.node import files
 from pve_corosync.texts import split_lines
@@ -35,6 +35,7 @@ CHECK_S = 0.5
 PIPE_SIZE = 60000
 
 _check: ContextVar[Callable[[], None]] = ContextVar("check", default=lambda: None)
+_T = TypeVar("_T")
 
 
 @dataclass(frozen=True)
@@ -161,6 +162,18 @@ def run_all(
     with ThreadPoolExecutor(len(commands) or 1) as pool:
         results = pool.map(lambda key: run(commands[key], timeout, (data or {}).get(key)), commands)
         return dict(zip(commands, results))
+
+
+def map_in_threads(work: Callable[[str], _T], names: Collection[str], workers: int = 0) -> dict[str, _T]:
+    """Return ``{name: work(name)}``, computed at the same time. If calls fail, raise the first name's error.
+
+    Each call runs in a copy of the caller's context, where Salt's loader keeps ``__opts__`` and ``__salt__``.
+
+    :param workers: the most calls at a time; default all.
+    """
+    with ThreadPoolExecutor(workers or len(names) or 1) as pool:
+        started = {name: pool.submit(copy_context().run, work, name) for name in names}
+    return {name: future.result() for name, future in started.items()}
 
 
 def start(argv: Sequence, out: IO | int, err: IO | int, stdin: int = subprocess.DEVNULL) -> subprocess.Popen:

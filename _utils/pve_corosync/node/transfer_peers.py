@@ -5,13 +5,11 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Iterable
-from concurrent.futures import ThreadPoolExecutor
-from contextvars import copy_context
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.stalls import Cause, compare_ends
-from pve_corosync.node import files, last_pillar, peers, primary_network
+from pve_corosync.node import files, last_pillar, peers, primary_network, subprocesses
 from pve_corosync.node.cluster_file import read_etc_pve
 from pve_corosync.tools import connections, corosync, process_list, ssh
 from pve_corosync.tools.connections import Connection
@@ -92,11 +90,7 @@ def find_member(address: str) -> str:
     if name := _look_up(address, members, networks):
         return name
     asked = {name: TransferPeer(name) for name in members}
-    with ThreadPoolExecutor(len(members) or 1) as pool:
-        futures = {
-            name: pool.submit(copy_context().run, asked[name].has_address, address) for name in members
-        }
-    answers = {name: future.result() for name, future in futures.items()}
+    answers = subprocesses.map_in_threads(lambda name: asked[name].has_address(address), members)
     if name := next((name for name in members if answers[name]), ""):
         return name
     # Imported late, because the facts load this file, and need no pillar parser.
