@@ -177,6 +177,5 @@ def device_forget() -> dict:
 
 def _write_file(name: str, data: bytes) -> str:
     path = files.path(f"{FOLDER}/{name}")
-    files.ensure_folder(os.path.dirname(path), 0o770)
-    files.replace(path, data)
+    files.install(path, data, folder_mode=0o770)
     return path

@@ -200,6 +200,12 @@ def replace(path: str, data: bytes, mode: int | None = 0o644, durable: bool = Tr
         )
 
 
+def install(path: str, data: bytes, mode: int | None = 0o644, folder_mode: int = 0o755) -> None:
+    """Do what :func:`replace` does; a folder that is missing is made first."""
+    ensure_folder(os.path.dirname(path), folder_mode)
+    replace(path, data, mode)
+
+
 def append_line(path: str, line: str) -> None:
     """Add a line to a text file, on the disk when this returns.
 

@@ -63,10 +63,9 @@ def keep(text: bytes) -> None:
     if old and SSH_RULE in old and SSH_RULE not in text and is_persistent():
         files.remove(files.path(PENDING_NFT_FILE))
         return
-    files.ensure_folder(os.path.dirname(path), 0o755)
     if old is not None and old != text:
         files.back_up("firewall.nft", old)
-    files.replace(path, text)
+    files.install(path, text)
     unit = firewall_table.nft_unit(shutil.which("nft") or "/usr/sbin/nft", NFT_FILE).encode()
     if files.read(files.path(UNIT_FILE)) != unit:
         files.replace(files.path(UNIT_FILE), unit)

@@ -82,8 +82,7 @@ def reload(pillar: Any = None, everything: bool = False) -> dict:
 
 def mark_due() -> None:
     """Record that the services need a reload, so that the next run does it if this run is interrupted."""
-    files.ensure_folder(files.path(files.STATE_DIR))
-    files.replace(files.path(DUE), b"the services need a reload\n")
+    files.install(files.path(DUE), b"the services need a reload\n", folder_mode=0o700)
 
 
 def is_marked_due() -> bool:

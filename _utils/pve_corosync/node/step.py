@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
-import os
 import time
 from collections.abc import Iterator
 
@@ -367,8 +366,7 @@ class StepExecutor:
                 )
             if before is not None:
                 self.back_up(before)
-            files.ensure_folder(os.path.dirname(self.path), 0o755)
-            files.replace(self.path, self.data, None)
+            files.install(self.path, self.data, None)
         self.record_time("write")
         return before
 

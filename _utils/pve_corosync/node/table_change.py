@@ -6,7 +6,6 @@ A timer goes back to the stored table, unless the master answers over a new conn
 from __future__ import annotations
 
 import logging
-import os
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -136,8 +135,7 @@ def _load_guarded(minion: Minion, text: bytes, seconds: float | None) -> list[st
         raise files.Failed(f"the undo could not be armed, nothing was changed: {exc}") from exc
     try:
         own_table.load(text)
-        files.ensure_folder(os.path.dirname(files.path(PENDING_NFT_FILE)), 0o755)
-        files.replace(files.path(PENDING_NFT_FILE), text)
+        files.install(files.path(PENDING_NFT_FILE), text)
     except (files.Failed, OSError):
         undo()
         raise

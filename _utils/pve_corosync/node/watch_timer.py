@@ -86,8 +86,7 @@ def install(test: bool) -> bool:
     if not test:
         files.ensure_folder(os.path.dirname(program))
         for path in outdated:
-            files.ensure_folder(os.path.dirname(path), 0o755)
-            files.replace(path, wanted[path])
+            files.install(path, wanted[path])
         subprocesses.output(["systemctl", "daemon-reload"], 60)
         subprocesses.output(["systemctl", "enable", "--now", TIMER], 60)
     return True
