@@ -42,9 +42,9 @@ def record_look(history: LinkHistory, look: dict[str, Any], now: float) -> dict[
 
 def read_note(now: float) -> dict[str, Any]:
     """Return the stored link history, as ``corosync.link_history`` describes it; {} if missing or too old."""
-    with contextlib.suppress(OSError):
-        if (note := stored_records.read(files.path(NOTE), _FORM)) and 0 <= now - note["at"] <= UPTIMES_S:
-            return _interpret_note(note, now)
+    note = stored_records.try_read(files.path(NOTE), _FORM)
+    if note and 0 <= now - note["at"] <= UPTIMES_S:
+        return _interpret_note(note, now)
     return {}
 
 

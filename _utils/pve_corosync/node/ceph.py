@@ -33,10 +33,8 @@ def survey() -> dict[str, Any]:
 
 def read_undo_record() -> list[str]:
     """Return the OSDs from which ``noout`` still has to be removed."""
-    try:
-        note = stored_records.read(files.path(UNDO), {"noout!": [response_schemas.text]})
-    except OSError:  # an unreadable file must not keep the node from reporting its facts
-        return []
+    # An unreadable file must not keep the node from reporting its facts.
+    note = stored_records.try_read(files.path(UNDO), {"noout!": [response_schemas.text]})
     return note["noout"] if note else []
 
 

@@ -287,8 +287,7 @@ def _find_damaged() -> list[stored_records.DamagedFile]:
     for row, name in _locate_records().items():
         # Reading a damaged record backs it up, and the backups are listed below. Skip an unreadable file,
         # because it cannot be backed up.
-        with contextlib.suppress(OSError):
-            stored_records.read(files.path(name), node_facts.RECORDS[row])
+        stored_records.try_read(files.path(name), node_facts.RECORDS[row])
     return stored_records.find_damaged(files.path(files.STATE_DIR), files.path(files.RUN_DIR))
 
 

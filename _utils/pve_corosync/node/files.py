@@ -112,6 +112,14 @@ def read_text(path: str) -> str:
     return (read(path) or b"").decode("latin-1")
 
 
+def try_read_text(path: str) -> str:
+    """Return a file with one character per byte, "" if it cannot be read."""
+    try:
+        return read_text(path)
+    except OSError:
+        return ""
+
+
 def read_sockets(table: str) -> str:
     """Return a table of ``/proc/net``. Of a huge one, return the first rows: TCP's listeners come first."""
     data = read(path(f"/proc/net/{table}"), MAX_FILE) or b""

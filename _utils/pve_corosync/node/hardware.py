@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import glob
 
 from pve_corosync.node import files
@@ -14,9 +13,6 @@ ID_FILES = ("/sys/class/dmi/id/product_uuid", "/sys/class/net/*/address")
 
 def list_machine_ids() -> list[str]:
     """Return the SMBIOS UUID and the MAC addresses that this process can read, in lower case."""
-    ids = []
-    for pattern in ID_FILES:
-        for path in sorted(glob.glob(files.path(pattern))):
-            with contextlib.suppress(OSError):
-                ids.append(files.read_text(path).strip().lower())
+    paths = [path for pattern in ID_FILES for path in sorted(glob.glob(files.path(pattern)))]
+    ids = [files.try_read_text(path).strip().lower() for path in paths]
     return [value for value in ids if value.strip("0:-")]

@@ -31,9 +31,7 @@ def save(move: firewall_access.NameMove | None, is_first: bool) -> None:
 
 def recall(published: Mapping[str, str | None]) -> firewall_access.NameMove | None:
     """Return the noted move of the names that are at its target now; None unless this node's name is."""
-    note = None
-    with contextlib.suppress(OSError):  # a failing disk must not stop a failover either
-        note = stored_records.read(files.path(FILE), _SCHEMA)
+    note = stored_records.try_read(files.path(FILE), _SCHEMA)  # a failing disk must not stop a failover
     if not note:
         return None
     origin, node = note["origin"], files.host()

@@ -135,7 +135,4 @@ def describe_survivors(killed: Iterable[Process]) -> str:
 
 
 def _read(pid: int, name: str) -> str:
-    try:
-        return files.read_text(files.path(f"/proc/{pid}/{name}"))
-    except OSError:
-        return ""
+    return files.try_read_text(files.path(f"/proc/{pid}/{name}"))

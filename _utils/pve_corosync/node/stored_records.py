@@ -64,6 +64,14 @@ def read(path: str, schema: Any) -> Any:
         return None
 
 
+def try_read(path: str, schema: Any) -> Any:
+    """Return what :func:`read` does, and None also if the file cannot be read."""
+    try:
+        return read(path, schema)
+    except OSError:
+        return None
+
+
 def find_damaged(*folders: str) -> list[DamagedFile]:
     """Return the files below some folders that :func:`read` has found damaged.
 

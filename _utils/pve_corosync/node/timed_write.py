@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import time
 from typing import Any
@@ -68,6 +67,4 @@ def _try_writes() -> etc_pve_client.NoAnswer | None:
 
 def _read_io_pressure() -> float | None:
     """Return the percentage of the last 10 s in which some task waited for a disk; None if not known."""
-    with contextlib.suppress(OSError):
-        return system.parse_pressure(files.read_text(files.path(IO_PRESSURE)))
-    return None
+    return system.parse_pressure(files.try_read_text(files.path(IO_PRESSURE)))
