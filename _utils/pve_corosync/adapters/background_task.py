@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextvars
 import threading
 from collections.abc import Callable
+from concurrent import futures
 from typing import Any
 
 
@@ -15,27 +16,22 @@ class BackgroundTask:
     """
 
     def __init__(self, work: Callable[[], Any]):
-        self._value: Any = None
-        self._error: BaseException | None = None
+        self._outcome: futures.Future[Any] = futures.Future()
         # Run the thread in a copy of the caller's context, where Salt's loader keeps __opts__ and its other
         # globals.
         context = contextvars.copy_context()
-        self._thread = threading.Thread(target=context.run, args=(self._run, work), daemon=True)
-        self._thread.start()
+        threading.Thread(target=context.run, args=(self._run, work), daemon=True).start()
 
     def _run(self, work: Callable[[], Any]) -> None:
         try:
-            self._value = work()
+            self._outcome.set_result(work())
         except BaseException as exc:
-            self._error = exc
+            self._outcome.set_exception(exc)
 
     def wait(self, seconds: float) -> bool:
         """Wait for the end of the work, and return whether it has ended."""
-        self._thread.join(seconds)
-        return not self._thread.is_alive()
+        return bool(futures.wait([self._outcome], seconds).done)
 
     def get_result(self) -> Any:
         """Return what the work has returned, or raise what it has raised."""
-        if self._error:
-            raise self._error
-        return self._value
+        return self._outcome.result()
