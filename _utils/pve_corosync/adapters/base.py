@@ -11,7 +11,9 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from types import FrameType
+from typing import Any
 
 from pve_corosync.cluster.busy_daemon import presume_busy_daemons
 from pve_corosync.cluster.cluster import Cluster
@@ -21,6 +23,7 @@ from pve_corosync.render import progress
 #: 4 to 10 s if the quorum device's arbiter hangs (measured, 3.1.7), and otherwise less than a second.
 SETTLE_S = 10.0
 PAUSE_S = 0.5
+Handler = Callable[[int, FrameType | None], Any] | int | None
 
 
 def gather_until_settled(gather: Callable[[], tuple[Cluster, list]]) -> tuple[Cluster, list]:
@@ -82,19 +85,36 @@ class BaseBackend:
             self.progress = False
 
 
+def set_handler(numbers: Iterable[int], handler: Handler) -> dict[int, Handler]:
+    """Give signals a handler, and return their previous handlers.
+
+    Signals that ``nohup`` or a shell has disabled stay ignored.
+    """
+    if threading.current_thread() is not threading.main_thread():
+        return {}  # only the main thread can set a handler or be interrupted
+    previous = {number: signal.getsignal(number) for number in numbers}
+    for number, old in previous.items():
+        if old is not signal.SIG_IGN:
+            signal.signal(number, handler)
+    return previous
+
+
 @contextlib.contextmanager
-def ignore_hangup() -> Iterator[None]:
+def handling_signals(numbers: Iterable[int], handler: Handler) -> Iterator[None]:
+    """Do what :func:`set_handler` does, until the block ends."""
+    previous = set_handler(numbers, handler)
+    try:
+        yield
+    finally:
+        for number, old in previous.items():
+            signal.signal(number, old or signal.SIG_DFL)
+
+
+def ignore_hangup() -> contextlib.AbstractContextManager[None]:
     """Ignore SIGHUP, so that a run finishes even if its terminal is closed.
 
     The operator's SSH session may drop during a run, perhaps because of the run. SIGHUP would end the process
     without running any ``finally``, leaving the nodes locked and HA disarmed or stopped. Salt itself handles
     only INT and TERM.
     """
-    # only the main thread can set a handler
-    is_main_thread = threading.current_thread() is threading.main_thread()
-    previous = signal.signal(signal.SIGHUP, signal.SIG_IGN) if is_main_thread else None
-    try:
-        yield
-    finally:
-        if is_main_thread:
-            signal.signal(signal.SIGHUP, previous or signal.SIG_DFL)
+    return handling_signals([signal.SIGHUP], signal.SIG_IGN)

@@ -16,18 +16,15 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
-from types import FrameType, TracebackType
-from typing import Any
+from collections.abc import Callable, Mapping
+from types import TracebackType
 
-from pve_corosync.adapters import cluster_store
+from pve_corosync.adapters import base, cluster_store
 from pve_corosync.api import exit_codes
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import Report
 from pve_corosync.run.run import Interrupted
-
-Handler = Callable[[int, FrameType | None], Any] | int | None
 
 #: the signals that end a command; ``adapters.base.ignore_hangup`` lets a run outlive its terminal.
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -113,7 +110,7 @@ def exit_on_interrupt(command: str) -> None:
     """
     if threading.current_thread() is not threading.main_thread():
         return
-    _install_handlers()
+    base.set_handler(STOP_SIGNALS, _raise_interrupted)
     previous_hook = sys.excepthook
 
     def hook(kind: type[BaseException], exc: BaseException, trace: TracebackType | None) -> None:
@@ -134,27 +131,6 @@ def _raise_interrupted(*_: object) -> None:
     raise Interrupted
 
 
-def _install_handlers() -> dict[signal.Signals, Handler]:
-    """Make the :data:`STOP_SIGNALS` raise :class:`Interrupted`, and return their previous handlers.
-
-    Signals that ``nohup`` or a shell has disabled stay ignored.
-    """
-    previous = {number: signal.getsignal(number) for number in STOP_SIGNALS}
-    for number, handler in previous.items():
-        if handler is not signal.SIG_IGN:
-            signal.signal(number, _raise_interrupted)
-    return previous
-
-
-@contextlib.contextmanager
-def raise_on_interrupt() -> Iterator[None]:
+def raise_on_interrupt() -> contextlib.AbstractContextManager[None]:
     """Make Ctrl-C raise :class:`Interrupted` in this block."""
-    if threading.current_thread() is not threading.main_thread():
-        yield  # only the main thread can set a handler or be interrupted
-        return
-    previous = _install_handlers()
-    try:
-        yield
-    finally:
-        for number, handler in previous.items():
-            signal.signal(number, handler or signal.SIG_DFL)
+    return base.handling_signals(STOP_SIGNALS, _raise_interrupted)
