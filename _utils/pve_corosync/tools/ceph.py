@@ -46,18 +46,14 @@ def survey_daemons(node: str, run_all: RunAll, now: float) -> dict[str, Any]:
             changed = datetime.strptime(dump["last_up_change"], "%Y-%m-%dT%H:%M:%S.%f%z").timestamp()
     except (ValueError, KeyError, TypeError) as exc:
         raise OutputError("ceph", str(exc), "its answer is not understood") from None
-    questions = {}
-    if osds:
-        questions["osd"] = ["osd", "ok-to-stop", *osds]
+    daemons = {"osd": list(osds), "mon": monitors, "mds": metadata_servers}
+    questions = {kind: [kind, "ok-to-stop", *names] for kind, names in daemons.items() if names}
     if monitors:
-        questions["mon"] = ["mon", "ok-to-stop", *monitors]
         questions |= {f"mon.{name}": ["tell", f"mon.{name}", "version"] for name in quorum}
-    if metadata_servers:
-        questions["mds"] = ["mds", "ok-to-stop", *metadata_servers]
     results = run_all(questions)
     up += [f"mon.{name}" for name in monitors if name in quorum]
     up += [f"mds.{name}" for name in metadata_servers]
-    verdicts = {kind: results[kind] for kind in ("osd", "mon", "mds") if kind in results}
+    verdicts = {kind: results[kind] for kind in daemons if kind in results}
     unanswered = [f"{kind} ok-to-stop: {row.complaint}" for kind, row in verdicts.items() if _has_failed(row)]
     return {
         "osds": list(osds),
