@@ -7,6 +7,7 @@ have left something behind.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
@@ -57,14 +58,8 @@ def report_ended(node: str, stall: Stall) -> Finding:
     if not stall["job"]:
         case = "" if stall["volume"] else "vm"
         return found("import-ended", case, node=node, guest=stall["guest"], volume=stall["volume"])
-    return found(
-        "replication-ended",
-        node=node,
-        job=stall["job"],
-        kind=stall["kind"],
-        address=stall["address"],
-        seconds=stall["seconds"],
-    )
+    data: dict[str, Any] = {key: stall[key] for key in ("job", "kind", "address", "seconds")}
+    return found("replication-ended", node=node, **data)
 
 
 def report_tasks(node: str, stalls: Iterable[Stall]) -> list[Finding]:
