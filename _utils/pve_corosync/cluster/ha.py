@@ -132,14 +132,11 @@ def guard(
         case = "idle" if not armed else "short" if quorate else "live/stalls" if stalls else "live"
     elif not armed and not used and known:  # what is configured is the same on all nodes
         case = "unused"
-    elif not quorate and armed:
+    elif not quorate and (armed or not known):
         # A part with quorum could disarm for itself, but the cluster is disarmed only once every LRM has let
         # go, and the one that is cut off does not learn of it (LRM.pm, Status.pm).
         action = "refuse"
-        case = "lost-armed"
-    elif not quorate and not known:
-        action = "refuse"
-        case = "lost-unknown"
+        case = "lost-armed" if armed else "lost-unknown"
     elif not quorate:
         action = "stop"
         sequence = _stop(known, quorate=False)
