@@ -12,7 +12,7 @@ from collections.abc import Collection, Mapping
 
 from pve_corosync.corosync_timers import DEFAULT_TOKEN, compute_return_s, is_slow_to_return, ping_timeout
 from pve_corosync.pillar.layout import Layout
-from pve_corosync.pillar.link_options import OPTIONS, rank_links, to_conf
+from pve_corosync.pillar.link_options import OPTIONS, to_conf
 
 KEY = "leave_lossy_links"
 PONG_COUNT = OPTIONS["pong_count"].conf
@@ -31,11 +31,10 @@ def list_fallbacks(layout: Layout, number: int) -> list[int]:
 
     A backup link is never a fallback, and has none itself.
     """
-    links = {n: link for n, link in layout.links.items() if not link.is_backup}
-    if number not in links:
+    order = [n for n in layout.ranked if not layout.links[n].is_backup]
+    if number not in order:
         return []
-    order = rank_links({n: link.options for n, link in links.items()})
-    return [other for other in order[order.index(number) + 1 :] if layout.relies_on(links[other])]
+    return [other for other in order[order.index(number) + 1 :] if layout.relies_on(layout.links[other])]
 
 
 def list_yielding(layout: Layout, failed: Collection[int] = ()) -> list[int]:

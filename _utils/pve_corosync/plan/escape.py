@@ -118,11 +118,7 @@ def find_escape(topology: Topology) -> Escape:
                 if _prefers_other_network(topology, pair, sets) and not _is_last_path(topology, pair, sets):
                     paths.setdefault(pair, set()).update(sets)
     suspects = _list_suspects(networks, disturbed)
-    measured = (
-        quality.measure_path(topology.cluster, networks.get_ends(network, pair))
-        for network, pairs in disturbed.items()
-        for pair in pairs
-    )
+    measured = (networks.measure(network, pair) for network, pairs in disturbed.items() for pair in pairs)
     is_hopeless = any(row and row.loss >= HOPELESS_LOSS for row in measured)
     return Escape(paths, disturbed, suspects, is_hopeless)
 

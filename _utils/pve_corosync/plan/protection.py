@@ -24,9 +24,6 @@ from pve_corosync.pillar.layout import Link
 from pve_corosync.rules import all_rules, totem
 from pve_corosync.rules import links as link_rules
 
-#: the fields of ``Usage`` for the kinds of traffic that can saturate a network.
-BULK_USERS = ("ceph", "storages", "migration", "replication")
-
 
 @dataclass
 class ProtectionPlan:
@@ -202,7 +199,7 @@ def _explain_choice(
     if _is_public(cluster, chosen):
         yield found("protect-public", network=chosen)
     storages = sorted(usage.storages)
-    if users := [user for user in BULK_USERS if getattr(usage, user)]:
+    if users := usage.bulk_users:
         texts = [format_message(f"user/{user}", storages=storages) for user in users]
         yield found("protect-shared", network=chosen, users=users, words={"users": texts, "first": first})
     yield from _check_addresses(cluster, chosen)
