@@ -185,12 +185,8 @@ def _read_running_links(cluster: Cluster) -> RunningLinks:
     nodes = [node for node in cluster.members.values() if node.runs]
     if not nodes or any(node.running != nodes[0].running for node in nodes):
         return {}
-    links: RunningLinks = {}
-    for name, row in nodes[0].nodelist.items():
-        for number in row["addresses"]:
-            if name in cluster.layout.nodes:
-                links.setdefault(number, {})[name] = nodes[0].address(row, number)
-    return links
+    rows = [(name, row) for name, row in nodes[0].nodelist.items() if name in cluster.layout.nodes]
+    return nodes[0].resolve_links(rows)
 
 
 def _add_network(pillar: dict[str, Any], config: ClusterConfig, addresses: dict[str, str]) -> str:

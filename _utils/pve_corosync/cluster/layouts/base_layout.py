@@ -13,7 +13,6 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.conf_copies import View
 from pve_corosync.cluster.layouts.layout_record import StoredBase, StoredLink, StoredNetwork
@@ -152,13 +151,9 @@ def _read_links(cluster: Cluster, view: View, nodes: Collection[str]) -> dict[in
     reader = next((node for node in cluster.answered.values() if node.runs), None)
     if not reader:
         return {}
-    rows = {
-        row["name"]: {"addresses": {number: reader.address(row, number) for number in row["addresses"]}}
-        for row in view.nodes
-        if row["name"] in nodes
-    }
+    rows = {row["name"]: row for row in view.nodes if row["name"] in nodes}
     links: dict[int, Addresses] = {}
-    for number, addresses in sorted(conf_copies.by_link(rows).items()):
+    for number, addresses in sorted(reader.resolve_links(rows.items()).items()):
         if addresses.keys() != rows.keys() or not all(map(ip.parse, addresses.values())):
             return {}
         if addresses not in links.values():
