@@ -152,18 +152,17 @@ class _Choice:
         self.networks = diagnosis.networks
         self.usage = self.networks.usage
         self.down = {*down, *self.networks.down}
+        self.down_usage = [usage for name, usage in self.usage.items() if name in self.down]
         self.base = diagnosis.layouts.base
         # The layout from which others are derived (``base``) may have a network that the pillar lacks. The
         # diagnosis names such a network by its subnet. If it is down, find its name in ``base`` by address,
         # and mark that name as down too.
-        lost = {at for name in self.down & self.usage.keys() for at in self.usage[name].addresses.values()}
+        lost = {at for usage in self.down_usage for at in usage.addresses.values()}
         unlisted = self.base.networks.keys() - self.usage.keys()
         self.down |= {name for name in unlisted if not lost.isdisjoint(self.base.networks[name].values())}
         self.suspect = self.down | self.networks.unanswered
         #: the usage of each network that is down, and to which datacenter.cfg sends migration or replication.
-        self.pinned = [
-            usage for name, usage in self.usage.items() if name in self.down and self._is_pinned(usage)
-        ]
+        self.pinned = [usage for usage in self.down_usage if self._is_pinned(usage)]
 
     @cached_property
     def record(self) -> LayoutRecord | None:
@@ -320,17 +319,13 @@ class _Choice:
         """
         records = [row for node in self.cluster.members.values() for row in node.replaced_for.items()]
         subnets = [subnet for subnet, owner in records if owner == layout.name]
-        return {
-            name
-            for name in self.down & self.usage.keys()
-            if any(datacenter.leads_to(subnet, self.usage[name].addresses.values()) for subnet in subnets)
-        }
+        return {usage.network for usage in self.down_usage if _is_in_subnets(usage, subnets)}
 
     def is_helpful(self, layout: Layout) -> bool:
         """Return whether a layout moves any of names, migration and replication off a failed network."""
         if layout.primary in self.suspect or self._list_restored(layout):
             return False
-        has_names = any(usage.names for name, usage in self.usage.items() if name in self.down)
+        has_names = any(usage.names for usage in self.down_usage)
         return has_names or any(row.is_left_by(layout) for row in self.pinned)
 
     def _is_in_vain(self, layout: Layout) -> bool:
@@ -360,7 +355,7 @@ class _Choice:
         if not usage.names:
             return _has_data_traffic(usage)
         subnets = [datacenter.data_networks(node.datacenter) for node in self.cluster.members.values()]
-        return any(datacenter.leads_to(row, usage.addresses.values()) for row in itertools.chain(*subnets))
+        return _is_in_subnets(usage, itertools.chain(*subnets))
 
     def _is_excessive(self, layout: Layout) -> bool:
         """Return whether a layout moves more than the failure requires.
@@ -377,9 +372,8 @@ class _Choice:
                 is_moved = _has_data_traffic(usage) and usage.is_left_by(layout)
             if is_moved:
                 return True
-        if any(usage.links for name, usage in self.usage.items() if name in self.down):
-            return False
-        return not runs_links_of(self.cluster, layout)
+        has_failed_link = any(usage.links for usage in self.down_usage)
+        return not has_failed_link and not runs_links_of(self.cluster, layout)
 
     def list_derived(self) -> list[Layout]:
         """Return the derived layouts that avoid the failed networks, the best first.
@@ -479,6 +473,11 @@ class _Choice:
 
 def _rank_failover(failover: Failover) -> tuple:
     return failover.strategy != "live", len(failover.skip), failover.gaps, not failover.complete
+
+
+def _is_in_subnets(usage: Usage, subnets: Iterable[str]) -> bool:
+    """Return whether a network has an address in one of these subnets of datacenter.cfg."""
+    return any(datacenter.leads_to(subnet, usage.addresses.values()) for subnet in subnets)
 
 
 def _has_data_traffic(usage: Usage) -> bool:
