@@ -143,9 +143,8 @@ def format_apply(report: Report) -> list[Block]:
         screen_blocks.format_report_verdict(report),
         screen_blocks.format_headline(report),
         format_done_table(report.get("done", [])),
+        screen_blocks.format_ha(report) if report.get("expected_loss_s") else [],
     ]
-    if report.get("expected_loss_s"):
-        blocks.append(screen_blocks.format_ha(report))
     if report.get("verdict", {}).get("kind") == "waiting":
         # The run only waits for the command to be typed on the other nodes. Omit the checklist, because the
         # layout cannot be reached before that.
@@ -155,13 +154,9 @@ def format_apply(report: Report) -> list[Block]:
             screen_blocks.format_checklist(report),
             screen_blocks.format_findings(report, ("error", "warning")),
         ]
+    blocks += screen_blocks.format_final_state(report)
     # the confirmation comes last, because it is the next command to type
-    return [
-        *blocks,
-        *screen_blocks.format_final_state(report),
-        screen_blocks.format_next_steps(report),
-        _format_confirmation(report),
-    ]
+    return [*blocks, screen_blocks.format_next_steps(report), _format_confirmation(report)]
 
 
 def _format_applied(report: Report, verdict: Verdict) -> list[Block]:
