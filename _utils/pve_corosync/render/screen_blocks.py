@@ -44,8 +44,7 @@ def format_report_verdict(report: Report, again: str = "") -> Block:
 
     :param again: the command that resumes the run once the verdict's problem is fixed.
     """
-    if not (verdict := report.get("verdict")):
-        return []
+    verdict = report.get("verdict") or {}
     lines = format_verdict(verdict)
     if again and verdict.get("kind") == "read-only" and again != verdict.get("command"):
         lines += ["Then go on:", *format_command_lines(again)]

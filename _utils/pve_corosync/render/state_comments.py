@@ -52,10 +52,8 @@ def format_comment(report: Report) -> str:
                 # command that ends the outage.
                 continue
             if item["remedy"] and not has_advice:
-                command = item.get("command")
-                lines += (
-                    format_command_lines(command, "-> ") if command else wrap_text(f"-> {item['remedy']}")
-                )
+                command = item.get("command", "")
+                lines += format_command_lines(command, "-> ") or wrap_text(f"-> {item['remedy']}")
                 has_advice = has_failed
         if report.get("result") != "test" and not has_advice:
             steps = report.get("next", [])
