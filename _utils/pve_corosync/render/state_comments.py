@@ -151,11 +151,9 @@ def build_phase_result(report: BriefReport, phase: str) -> dict[str, Any]:
     if phase == detailed_phase and report["result"] == "test":
         return build_function_result(report, phase)
     is_detailed = phase == detailed_phase and (row["retcode"] or not report.get("open"))
-    ret = {"comment": report["report"] if is_detailed else wrap_comment(row["summary"])}
-    return ret | {
-        "result": not row["retcode"],
-        "changes": {"steps": row["changed"]} if row["changed"] else {},
-    }
+    comment = report["report"] if is_detailed else wrap_comment(row["summary"])
+    changes = {"steps": row["changed"]} if row["changed"] else {}
+    return {"comment": comment, "result": not row["retcode"], "changes": changes}
 
 
 def build_skipped_result(blocked: str) -> dict[str, Any]:
