@@ -86,6 +86,7 @@ def format_phase_result(report: Report) -> str:
     return ("FAILED: " if failed else "") + report["summary"]
 
 
-def wrap_line(text: str, prefix: str) -> str:
-    """Wrap a text to the terminal's width, with ``prefix`` before its first line."""
+def format_phase_line(text: str, seconds: float) -> str:
+    """Format a line of a failover's progress, wrapped to the terminal: elapsed seconds and message."""
+    prefix = f"{seconds:4.0f} s  "
     return "\n".join(wrap_text(clean(text), " " * 8, prefix)) or prefix

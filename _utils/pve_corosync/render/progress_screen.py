@@ -40,7 +40,7 @@ class ProgressScreen:
         # On a terminal, show the phase's title at once, and end it with a carriage return. The next line
         # starts with the same title, and overwrites this one.
         if self._is_terminal:
-            self._write(_format_line(self.elapsed(), f"{title}:").splitlines()[0] + "\r")
+            self._write(progress.format_phase_line(f"{title}:", self.elapsed()).splitlines()[0] + "\r")
 
     def end_phase(self, report: Report) -> None:
         """Print the line ``title: result`` of a phase.
@@ -68,7 +68,7 @@ class ProgressScreen:
         if self._is_title_due:
             self._show_result(format_message("phase-under-way"))
         self._last_write = self.elapsed()
-        self._write(_format_line(self._last_write, text) + "\n")
+        self._write(progress.format_phase_line(text, self._last_write) + "\n")
 
     def show_warning(self, text: str) -> None:
         """Show an urgent line, once."""
@@ -89,7 +89,3 @@ class ProgressScreen:
     def _show_result(self, text: str) -> None:
         self._is_title_due = False
         self.show_line(f"{self._title}: {text}")
-
-
-def _format_line(seconds: float, text: str) -> str:
-    return progress.wrap_line(text, f"{seconds:4.0f} s  ")
