@@ -190,10 +190,8 @@ def _fail_networks(failed: list[str], view: Topology) -> Cluster:
     """Return the cluster as its nodes will report it after some networks have failed."""
     remaining_links: dict[Pair, set[int]] = {}
     for pair, connected in view.connected.items():
-        addresses = {number: view.current[pair[0]][number][0] for number in connected}
-        remaining_links[pair] = {
-            number for number in connected if view.network_of(addresses[number]) not in failed
-        }
+        networks = {number: view.network_of(view.current[pair[0]][number][0]) for number in connected}
+        remaining_links[pair] = {number for number in connected if networks[number] not in failed}
     running = sorted([*view.running, *view.unseen_members])
     groups = components(running, lambda one, two: bool(remaining_links.get((one, two))))
     votes = {tuple(group): sum(view.votes[name] for name in group) for group in groups}
