@@ -95,11 +95,10 @@ def format_many(report: Report) -> list[Block]:
     """Render one line per cluster, then the last output of failed runs and the previews of a test run."""
     rows = []
     for row in report["clusters"]:
+        name = _truncate(row["cluster"], NAME_WIDTH)
         result = format_flag(row["ok"], "done", "FAILED")
         state = label_kind(row["kind"]) or "?"
-        rows.append(
-            (_truncate(row["cluster"], NAME_WIDTH), result, row["retcode"], f"{row['seconds']} s", state)
-        )
+        rows.append((name, result, row["retcode"], f"{row['seconds']} s", state))
     blocks = [[report.get("summary", "")], format_table(("cluster", "run", "exit", "took", "now"), rows)]
     for row in [row for row in report["clusters"] if row["said"] or not row["ok"]][:MAX_DETAILED]:
         block = [f"{_truncate(row['cluster'], NAME_WIDTH)}: all of it is in {row['log']}"]

@@ -46,9 +46,8 @@ def _format_overview(nodes: Mapping[str, Any]) -> Iterator[Block]:
     rows = []
     for name, node in nodes.items():
         failed = dict.fromkeys(check["what"] for check in node["checks"] if not check["ok"])
-        rows.append(
-            (name, format_flag(node["ready"], "yes", "NOT YET"), node["running"], ", ".join(failed) or "-")
-        )
+        readiness = format_flag(node["ready"], "yes", "NOT YET")
+        rows.append((name, readiness, node["running"], ", ".join(failed) or "-"))
     yield format_table(("node", "reboot", "guests", "why not"), rows)
     yield from _format_unchecked(nodes)
     if detail_commands := [node["details"] for node in nodes.values() if not node["ready"]]:

@@ -38,12 +38,9 @@ def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]
         if len(versions) > 1 or reloads:
             cells |= {"runs": f"{known['runtime']}{reload_note}", "local": known["local"]}
             cells["cluster"] = known["cluster_file"]
-        cells |= {
-            "/etc/pve": format_flag(
-                row["writable"], "writable", "STALLS" if row.get("stalls") else "READ-ONLY"
-            ),
-            "HA": format_flag(row["ha"], "armed", "-"),
-        }
+        unwritable = "STALLS" if row.get("stalls") else "READ-ONLY"
+        cells["/etc/pve"] = format_flag(row["writable"], "writable", unwritable)
+        cells["HA"] = format_flag(row["ha"], "armed", "-")
         if not row["answers"]:
             answer = "AN ERROR" if row.get("error") else "NO ANSWER"
             cells = dict.fromkeys(cells, "?") | {"node": row["node"], "corosync": answer}

@@ -130,9 +130,8 @@ def format_probe_table(results: Iterable[dict]) -> list[str]:
         latency_text = "-" if latency is None else f"{latency / 1000:.1f} ms"
         number, network = key.split()[:2]
         losses = [test["loss_percent"] for test in tests if test.get("loss_percent") is not None]
-        rows.append(
-            (number, network, port, directions, latency_text, f"{max(losses)} %" if losses else "-", mtu)
-        )
+        loss_text = f"{max(losses)} %" if losses else "-"
+        rows.append((number, network, port, directions, latency_text, loss_text, mtu))
     return format_table(("link", "network", "UDP", "directions", "latency", "loss", "MTU"), rows)
 
 
