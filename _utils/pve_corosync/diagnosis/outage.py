@@ -13,13 +13,7 @@ from pve_corosync.cluster.networks.paths import is_unplugged
 from pve_corosync.cluster.node import Node, Presence
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.diagnosis.advice import advise_failover, find_stalling_minority
-from pve_corosync.diagnosis.diagnosis import (
-    Command,
-    Conclusion,
-    Diagnosis,
-    pick_command,
-    summarize_findings,
-)
+from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis, pick_command, summarize_findings
 from pve_corosync.diagnosis.failover_choice import choose_failover, has_traffic_on
 from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.findings import Finding
