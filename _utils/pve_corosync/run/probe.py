@@ -33,7 +33,7 @@ from pve_corosync.run.exchange import read_burst, record_exchange
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.run import Run
 from pve_corosync.tools.packets import WINDOW
-from pve_corosync.verification import quorum_history
+from pve_corosync.verification import quorum_history, step_effects
 
 #: seconds for which two nodes must have tested at the same time before silence means a filter.
 OVERLAP = 1.0
@@ -475,15 +475,10 @@ def unconnected(step: Step, by_node: dict[str, StepOutcome]) -> set[int]:
 
     :param by_node: the outcomes of the step.
     """
-    numbers = set()
+    numbers: set[int] = set()
     for name, outcome in by_node.items():
-        connected = outcome["seen"].get("connected")
-        if connected is None:
-            continue
-        for number, pairs in step.wait.connected.items():
-            peers = [two if one == name else one for one, two in pairs if name in (one, two)]
-            if not all(connected.get(number, {}).get(peer) for peer in peers):
-                numbers.add(number)
+        if outcome["seen"].get("connected") is not None:
+            numbers |= {number for number, _ in step_effects.list_unconnected(name, step, outcome["seen"])}
     return numbers
 
 

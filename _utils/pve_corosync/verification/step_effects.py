@@ -62,11 +62,6 @@ def _find_unmet_conditions(
     The result is ``([(link, peer) that is not connected], [description of any other condition])``.
     """
     wait = step.wait
-    linked = state.get("connected") or {}
-    dead = []
-    for number, pairs in wait.connected.items():
-        peers = [two if one == name else one for one, two in pairs if name in (one, two)]
-        dead += [(number, peer) for peer in peers if not linked.get(number, {}).get(peer)]
     other = []
     if state.get("version") != step.version:
         other.append(format_message("lacks/version", have=state.get("version"), version=step.version))
@@ -74,7 +69,17 @@ def _find_unmet_conditions(
         other.append(format_message("lacks/quorate"))
     if wait.writable and not state.get("writable"):
         other.append(format_message("lacks/writable"))
-    return dead, other
+    return list_unconnected(name, step, state), other
+
+
+def list_unconnected(name: str, step: Step, state: ObservedState) -> list[tuple[int, str]]:
+    """Return each ``(link, peer)`` that a step waits for, and that a node does not show as connected."""
+    linked = state.get("connected") or {}
+    dead = []
+    for number, pairs in step.wait.connected.items():
+        peers = [two if one == name else one for one, two in pairs if name in (one, two)]
+        dead += [(number, peer) for peer in peers if not linked.get(number, {}).get(peer)]
+    return dead
 
 
 def is_late(outcome: StepOutcome) -> bool:
