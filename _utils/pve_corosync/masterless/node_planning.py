@@ -35,7 +35,6 @@ def plan_on_node(request: NodeRequest, observed: Cluster, findings: Iterable[Fin
     plan.first = plan.steps[0]
     plan.steps = []
     plan.complete = False
-    plan.to_version = plan.from_version
     step_names = [format_message("step-named", number=step.number, text=step.text) for step in remote_steps]
     details = {"which": step_names, "command": format_master_command(request)}
     finding = found("alone-needs-all", steps=[step.number for step in remote_steps], words=details)

@@ -106,7 +106,6 @@ class Plan:
     #: otherwise ``degraded``; ``restart`` if the plan restarts Corosync; ``none`` if no kind was chosen
     path: str = "none"
     from_version: int = 0
-    to_version: int = 0
     #: the groups of nodes that see each other before the first step
     partitions: list[list[str]] = field(default_factory=list)
     steps: list[Step] = field(default_factory=list)
@@ -126,6 +125,11 @@ class Plan:
     def file(self) -> str:
         """The final corosync.conf; "" if there are no steps."""
         return self.steps[-1].conf if self.steps else ""
+
+    @property
+    def to_version(self) -> int:
+        """The final ``config_version``."""
+        return self.steps[-1].version if self.steps else self.from_version
 
     @property
     def blocked_links(self) -> set[int]:
