@@ -116,7 +116,6 @@ class Plan:
     complete: bool = False
     #: the link number of the plan's backup link; empty if the plan has none
     backup: list[int] = field(default_factory=list)
-    keeps_backup: bool = False  #: whether the backup link is left for a later plan to remove
     #: set only in a masterless run, if the plan needs all nodes: ``steps`` is then empty, and this is the
     #: step that would have come first.
     first: Step | None = None
