@@ -127,11 +127,10 @@ class Builder:
         connected = self._expected(links, nodes, act)
         if restores_quorum:
             connected = link_timers.skip_counting(connected, link_timers.list_slow_links(step.conf))
-        self._add(
+        self._add_waiting(
             step,
             text=self._text(step, old, before, quick, more, is_halfway),
             wait=Wait(connected, quorate and not alone and not nodes, act == "cluster"),
-            deadline_s=self._extend_deadline(step, connected),
             cost=self._cost(step, quick, alone or bool(nodes)),
             nodes=sorted(nodes or ()),
         )
@@ -169,8 +168,7 @@ class Builder:
         text = format_message(f"step/{mode}", layout=self.layout.name)
         connected = link_timers.skip_counting(self._expected(links), link_timers.list_slow_links(step.conf))
         wait = Wait(connected, quorate, writable)
-        deadline_s = self._extend_deadline(step, connected)
-        self._add(step, text=text, wait=wait, mode=mode, cost=cost, deadline_s=deadline_s)
+        self._add_waiting(step, text=text, wait=wait, mode=mode, cost=cost)
         self.maps = {node: dict(links) for node in self.view.running}
 
     # -- which link carries the traffic ----------------------------------------------------------------------
@@ -213,8 +211,7 @@ class Builder:
         step = self._change("cluster", links, [links], [], wanted, {})
         text = format_message("step/prefer", link=heir, network=step.links[heir])
         wait = Wait(self._expected(links, None, "cluster"), quorate=True, writable=True)
-        deadline_s = self._extend_deadline(step, wait.connected)
-        self._add(step, text=text, wait=wait, cost=format_message("cost"), deadline_s=deadline_s)
+        self._add_waiting(step, text=text, wait=wait, cost=format_message("cost"))
         self.timers = [self._read_timers()]
         self._add_trial(links)
 
@@ -317,11 +314,11 @@ class Builder:
         how: dict[str, Any] = {"links": names, "deadline_s": deadline, "writers": writers}
         return Step(act, self.version, self.doc.text, "", number, **how)
 
-    def _extend_deadline(self, step: Step, awaited: dict[int, list[list[str]]]) -> int:
-        """Return the deadline of the latest step, with the time in which a slow link counts its pongs."""
-        slow = [number for number in link_timers.list_slow_links(step.conf) if awaited.get(number)]
+    def _add_waiting(self, step: Step, wait: Wait, **known: Any) -> None:
+        """Add a step that waits for links. Its deadline gains the time in which a slow link counts pongs."""
+        slow = [number for number in link_timers.list_slow_links(step.conf) if wait.connected.get(number)]
         seconds = (compute_return_s(self.doc.links()[number]["options"]) for number in slow)
-        return step.deadline_s + math.ceil(max(seconds, default=0))
+        self._add(step, wait=wait, deadline_s=step.deadline_s + math.ceil(max(seconds, default=0)), **known)
 
     def _wanted(
         self, links: Links, lasting: bool, fast_on: Collection[int], token: int, restores_quorum: bool = False
