@@ -11,7 +11,6 @@ same layout name as before the change.
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Any
@@ -106,7 +105,7 @@ def _correct_pillar(config: ClusterConfig, cluster: Cluster) -> ClusterConfig:
     """
     if not (wrong := config.layouts.home.wrong_addresses):
         return config
-    pillar = copy.deepcopy(reader.plain(config.raw_pillar))
+    pillar = reader.plain(config.raw_pillar)
     nodes = {str(name): node for name, node in pillar["nodes"].items()}
     for row in wrong:
         addresses = {str(network): at for network, at in nodes[row.node]["addresses"].items()}
@@ -146,7 +145,7 @@ def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -
     running = _read_running_links(cluster)
     if not running:
         return None
-    pillar = copy.deepcopy(reader.plain(config.raw_pillar))
+    pillar = reader.plain(config.raw_pillar)
     down = Topology(cluster).dead()
     defined = config.layouts[name]
     links = {}
