@@ -93,22 +93,23 @@ def _check_ssh(run: Run, cluster: Cluster, logins: dict[tuple[str, str], str]) -
     for (source, target), error in sorted(failed.items()):
         if current.get((source, target)) == "":
             lost.setdefault(target, {})[source] = error
-    findings = []
-    for target, by_source in sorted(lost.items()):
-        ports = ask_ssh_ports(run, next(iter(by_source)), target, addresses[target])
-        findings.append(describe_refusal(cluster, target, addresses, by_source, ports))
-    return findings
+    return [explain_logins(run, cluster, target, by_source) for target, by_source in sorted(lost.items())]
 
 
-def ask_ssh_ports(run: Run, source: str, target: str, address: str) -> dict[str, int]:
-    """Ask the node ``source`` which ports its SSH would use to reach the node ``target``.
+def explain_logins(run: Run, cluster: Cluster, target: str, by_source: dict[str, str]) -> Finding:
+    """Return the error on failed logins at a node's address on the layout's primary network.
 
-    :returns: ``{"port": the port for address, "current": the port for the address in use now}``. Both are 22
-        if the node gives no valid answer.
+    The first source is asked which ports its SSH uses for that address, and for the address in use now. Both
+    count as 22 if it gives no valid answer.
+
+    :param by_source: ``{node: what its ssh has said}`` of the nodes that did not reach the target.
     """
-    call = {"target": target, "address": address}
-    ports = run.ask([source], "pvesr.find_ssh_ports", call, PORTS_WAIT_S, form={"port! current!": COUNT})[0]
-    return ports.get(source, {"port": DEFAULT_PORT, "current": DEFAULT_PORT})
+    addresses = phases.wanted_primary(run.request.layout)
+    source = next(iter(by_source))
+    call = {"target": target, "address": addresses[target]}
+    answers = run.ask([source], "pvesr.find_ssh_ports", call, PORTS_WAIT_S, form={"port! current!": COUNT})[0]
+    ports = answers.get(source, {"port": DEFAULT_PORT, "current": DEFAULT_PORT})
+    return describe_refusal(cluster, target, addresses, by_source, ports)
 
 
 def needs_test(run: Run, observed: Cluster) -> bool:

@@ -21,13 +21,13 @@ from pve_corosync.report import Report, Tested
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.closed_substitute import suggest_edit
-from pve_corosync.run.logins import ask_ssh_ports
+from pve_corosync.run.logins import explain_logins, list_logins
 from pve_corosync.run.name_users import check_name_users
 from pve_corosync.run.phase import Phase, phase
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, judge_stability, measure
 from pve_corosync.run.survey import complete_facts
-from pve_corosync.verification.ssh_refusal import can_earn_ban, describe_refusal
+from pve_corosync.verification.ssh_refusal import can_earn_ban
 
 #: seconds to wait for a node to list its ban tools.
 BAN_TOOLS_S = 15.0
@@ -232,20 +232,18 @@ def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged:
     :param staged: ``{node: its result of corosync.stage}``, whose key ``ssh`` has the error for each peer.
     """
     layout = run.request.layout
-    ssh_errors = {node: row.get("ssh") or {} for node, row in staged.items()}
-    has_failed = any(any(by_peer.values()) for by_peer in ssh_errors.values())
-    cut = _find_outage(run, observed).get(layout.primary, []) if has_failed else []
+    logins = list_logins(staged)
+    cut = _find_outage(run, observed).get(layout.primary, []) if any(logins.values()) else []
     problems = []
     if cut:
         words = {"layout": layout.name, "between": join_pairs(cut, layout.nodes)}
         data: dict[str, Any] = {"network": layout.primary, "pairs": [*map(list, cut)]}
         problems.append(found("primary-dead", "probe", forceable=False, words=words, **data))
-    for peer, address in addresses.items():
+    for peer in addresses:
         connected = [node for node in staged if in_order(node, peer) not in cut]
-        refusals = {node: error for node in connected if (error := ssh_errors[node].get(peer))}
+        refusals = {node: error for node in connected if (error := logins.get((node, peer)))}
         if refusals:
-            ports = ask_ssh_ports(run, next(iter(refusals)), peer, address)
-            problems.append(describe_refusal(run.request.view(observed), peer, addresses, refusals, ports))
+            problems.append(explain_logins(run, run.request.view(observed), peer, refusals))
     return problems
 
 

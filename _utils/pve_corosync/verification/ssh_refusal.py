@@ -20,7 +20,8 @@ def describe_refusal(
 
     :param addresses: ``{node: address}`` on the tested network.
     :param errors: ``{node: what its ssh has said}`` of the nodes that did not reach the target.
-    :param ports: The ports that the first of these nodes uses, from ``run.logins.ask_ssh_ports``.
+    :param ports: The ports that the first of these nodes uses: ``port`` for the tested address, and
+        ``current`` for the address in use now.
     """
     source, error = next(iter(errors.items()))
     cause = ssh.classify_login_error(error)
