@@ -25,9 +25,7 @@ from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.findings import Finding
 from pve_corosync.masterless import console_choice
-from pve_corosync.masterless.node_planning import (
-    plan_on_node,
-)
+from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.plan import phases
 from pve_corosync.plan.backup_choice import BackupPolicy

@@ -5,11 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from pve_corosync.cluster.step_outcome import (
-    StepOutcome,
-    StepResult,
-    select_outcomes,
-)
+from pve_corosync.cluster.step_outcome import StepOutcome, StepResult, select_outcomes
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
