@@ -202,6 +202,7 @@ def reboot(
     changes = RebootChanges(run, journal)
     changes.guard.inherit(cluster)
     baseline = BaselineGuard(run, journal, patience)
+    steps = _RebootSteps(run, patience, maintenance, changes, baseline)
     for node, state in earlier.items():
         if not state.finished:
             changes.resume(node, state.noout)
@@ -220,47 +221,115 @@ def reboot(
                 if not prior:
                     if number:
                         ceph_reboot.wait_until_stoppable(run, node, patience)
-                    readiness = _prepare_node(run, node, previous[node], maintenance, changes, baseline)
+                    readiness = steps.prepare_node(node, previous[node])
                     if readiness.find_blockers(request.force):
                         return _report_readiness(run, {node: readiness}, rebooted=nodes[:number])
-                    storages = baseline.list_storages(node)
-                    prior, error = _start_reboot(run, node, storages, patience, maintenance, changes)
+                    prior, error = steps.start_reboot(node)
                 try:
                     _wait_for_boot(run, node, prior, patience, error)
                 except NotRebooted:
                     changes.rebooting.discard(node)
                     raise
-                still_failing = _wait_for_recovery(run, node, prior, patience, changes, baseline)
+                still_failing = steps.wait_for_recovery(node, prior)
     still_failing += sorted(resource.name for resource in baseline.accepted)
     return run.ends("done", _summarize(run, nodes, [*earlier], still_failing, sorted(baseline.unchecked)))
 
 
-def _prepare_node(
-    run: Procedure,
-    node: str,
-    previous: str,
-    maintenance: bool,
-    changes: RebootChanges,
-    baseline: BaselineGuard,
-) -> RebootReadiness:
-    """Prepare a node for its reboot, and return its readiness afterwards.
+@dataclass(frozen=True)
+class _RebootSteps:
+    """The steps before and after a node's reboot, with what they share among all nodes of one command."""
 
-    If the node is ready, record which guests, storages and networks work now (the baseline), because they
-    must work again after the reboot. If needed, then have HA move its guests away, and check readiness again.
+    run: Procedure
+    patience: float  #: the timeout of each long wait, in seconds
+    maintenance: bool  #: whether the run has HA move its guests off each node first, and may disarm HA
+    changes: RebootChanges
+    baseline: BaselineGuard
 
-    :param previous: The node that this command has rebooted before, or "".
-    """
-    readiness = _check_node(run, node, maintenance, Stage.BEFORE_EVACUATION).after_reboot_of(previous)
-    if readiness.find_blockers(run.request.force):
+    def prepare_node(self, node: str, previous: str) -> RebootReadiness:
+        """Prepare a node for its reboot, and return its readiness afterwards.
+
+        If the node is ready, record which guests, storages and networks work now (the baseline), because they
+        must work again after the reboot. If needed, then have HA move its guests away, and check readiness
+        again.
+
+        :param previous: The node that this command has rebooted before, or "".
+        """
+        readiness = _check_node(self.run, node, self.maintenance, Stage.BEFORE_EVACUATION)
+        readiness = readiness.after_reboot_of(previous)
+        if readiness.find_blockers(self.run.request.force):
+            return readiness
+        self.run.add_findings(*readiness.list_notes())
+        self.baseline.note(node)
+        if readiness.needs_evacuation:
+            self.changes.begin_maintenance(node)
+            ha_reboot.wait_until_empty(self.run, node)
+            self.baseline.demand(node)
+            readiness = _check_node(self.run, node, self.maintenance, Stage.AFTER_EVACUATION)
         return readiness
-    run.add_findings(*readiness.list_notes())
-    baseline.note(node)
-    if readiness.needs_evacuation:
-        changes.begin_maintenance(node)
-        ha_reboot.wait_until_empty(run, node)
-        baseline.demand(node)
-        readiness = _check_node(run, node, maintenance, Stage.AFTER_EVACUATION)
-    return readiness
+
+    def start_reboot(self, node: str) -> tuple[PriorState, str]:
+        """Start a node's reboot; return its prior state, and the error of the call if there was one.
+
+        A failed call does not stop the run, because the node may have received it without answering. Only
+        the node's boot id shows whether the node has rebooted.
+        """
+        run = self.run
+        items = run.run_exit_checklist()[1]
+        failed_items = {row["item"]: row.get("where") or ANYWHERE for row in items if not row["ok"]}
+        daemons, osds = ceph_reboot.list_daemons(run, node)
+        boot = run.query_node(node, *BOOT_ID_CALL)["boot"]
+        self.changes.set_noout(node, osds)
+        if self.maintenance:
+            ha_reboot.disarm_if_needed(run, node, self.patience, self.changes.guard)
+        text = format_message("reboot", node=node)
+        details: dict[str, Any] = {
+            "wrong": sorted(failed_items),
+            "where": failed_items,
+            "maintenance": node in self.changes.maintenance,
+            "ceph": daemons,
+            "storages": self.baseline.list_storages(node),
+            "noout": osds,
+        }
+        run.backend.write_journal(REBOOT_BEGINS, node=node, boot=boot, **details)
+        self.changes.rebooting.add(node)
+        failures = run.do(text, [node], "corosync.reboot_node", {"boot": boot}, WAIT, progress=text)[1]
+        run.backend.report_progress(format_message("reboot/wait", node=node, minutes=self.patience / 60))
+        return PriorState.read({"boot": boot} | details, finished=False), failures.get(node, "")
+
+    def wait_for_recovery(self, node: str, prior: PriorState) -> list[str]:
+        """Wait until a rebooted node is fully back in service, and undo the run's changes to HA and Ceph.
+
+        Return the checklist items that still fail, but had already failed before the reboot.
+        """
+        run = self.run
+        failing: list[ChecklistItem] = []
+
+        def describe_new_failures(items: list[ChecklistItem]) -> str:
+            failing[:] = [row for row in items if not row["ok"]]
+            new = [row for row in failing if not prior.excuses(row)]
+            return "; ".join(format_message("item-is", item=row["item"], seen=row["seen"]) for row in new)
+
+        def wait(key: str, seconds: float, items: Callable[[Procedure, str], list[ChecklistItem]]) -> None:
+            text = format_message(key, node=node)
+            left = run.wait_for(node, text, seconds, lambda: describe_new_failures(items(run, node)))
+            state_key = "reboot/state" if left else "reboot/state-good"
+            run.backend.report_progress(format_message(state_key, text=text, left=left))
+            if left:
+                raise Stopped(format_message("reboot/not-as-before", node=node, seconds=seconds, left=left))
+
+        wait("reboot/member", MEMBER_S, _check_links)
+        self.changes.arm()
+        ceph_reboot.wait_for_daemons(run, node, prior.ceph, self.patience)
+        self.changes.unset_noout(node)
+        self.baseline.demand(node, INFRASTRUCTURE)
+        self.changes.end_maintenance(node)
+        self.changes.rebooting.discard(node)
+        wait("reboot/in-service", self.patience, _check_ha)
+        self.baseline.demand(node)
+        ha_reboot.report_displaced_guests(run, node)
+        _repeat_failed_replication(run, node)
+        wait("reboot/checks", VERIFY_S, _check_all)
+        return sorted({row["item"] for row in failing})
 
 
 def _check_node(run: Procedure, node: str, maintenance: bool, stage: Stage) -> RebootReadiness:
@@ -278,48 +347,6 @@ def _check_node(run: Procedure, node: str, maintenance: bool, stage: Stage) -> R
             text = format_message("reboot/until-replicated", node=node, jobs=readiness.due_jobs)
             run.backend.report_progress(text)
         run.backend.sleep(DUE_PAUSE_S)
-
-
-def _wait_for_recovery(
-    run: Procedure,
-    node: str,
-    prior: PriorState,
-    patience: float,
-    changes: RebootChanges,
-    baseline: BaselineGuard,
-) -> list[str]:
-    """Wait until a rebooted node is fully back in service, and undo the run's changes to HA and Ceph.
-
-    Return the checklist items that still fail, but had already failed before the reboot.
-    """
-    failing: list[ChecklistItem] = []
-
-    def describe_new_failures(items: list[ChecklistItem]) -> str:
-        failing[:] = [row for row in items if not row["ok"]]
-        new = [row for row in failing if not prior.excuses(row)]
-        return "; ".join(format_message("item-is", item=row["item"], seen=row["seen"]) for row in new)
-
-    def wait(key: str, seconds: float, items: Callable[[Procedure, str], list[ChecklistItem]]) -> None:
-        text = format_message(key, node=node)
-        pending = run.wait_for(node, text, seconds, lambda: describe_new_failures(items(run, node)))
-        state_key = "reboot/state" if pending else "reboot/state-good"
-        run.backend.report_progress(format_message(state_key, text=text, left=pending))
-        if pending:
-            raise Stopped(format_message("reboot/not-as-before", node=node, seconds=seconds, left=pending))
-
-    wait("reboot/member", MEMBER_S, _check_links)
-    changes.arm()
-    ceph_reboot.wait_for_daemons(run, node, prior.ceph, patience)
-    changes.unset_noout(node)
-    baseline.demand(node, INFRASTRUCTURE)
-    changes.end_maintenance(node)
-    changes.rebooting.discard(node)
-    wait("reboot/in-service", patience, _check_ha)
-    baseline.demand(node)
-    ha_reboot.report_displaced_guests(run, node)
-    _repeat_failed_replication(run, node)
-    wait("reboot/checks", VERIFY_S, _check_all)
-    return sorted({row["item"] for row in failing})
 
 
 def _summarize(
@@ -397,37 +424,6 @@ def _report_readiness(
     if rebooted:
         summary = format_message("rebooted/some", summary=summary, nodes=rebooted)
     return run.ends("refused" if report["retcode"] else "test", summary, *report["findings"])
-
-
-def _start_reboot(
-    run: Procedure, node: str, storages: list[str], patience: float, may_disarm: bool, changes: RebootChanges
-) -> tuple[PriorState, str]:
-    """Start a node's reboot; return its prior state, and the error of the call if there was one.
-
-    A failed call does not stop the run, because the node may have received it without answering. Only the
-    node's boot id shows whether the node has rebooted.
-    """
-    items = run.run_exit_checklist()[1]
-    failed_items = {row["item"]: row.get("where") or ANYWHERE for row in items if not row["ok"]}
-    daemons, osds = ceph_reboot.list_daemons(run, node)
-    boot = run.query_node(node, *BOOT_ID_CALL)["boot"]
-    changes.set_noout(node, osds)
-    if may_disarm:
-        ha_reboot.disarm_if_needed(run, node, patience, changes.guard)
-    text = format_message("reboot", node=node)
-    details: dict[str, Any] = {
-        "wrong": sorted(failed_items),
-        "where": failed_items,
-        "maintenance": node in changes.maintenance,
-        "ceph": daemons,
-        "storages": storages,
-        "noout": osds,
-    }
-    run.backend.write_journal(REBOOT_BEGINS, node=node, boot=boot, **details)
-    changes.rebooting.add(node)
-    failures = run.do(text, [node], "corosync.reboot_node", {"boot": boot}, WAIT, progress=text)[1]
-    run.backend.report_progress(format_message("reboot/wait", node=node, minutes=patience / 60))
-    return PriorState.read({"boot": boot} | details, finished=False), failures.get(node, "")
 
 
 def _wait_for_boot(run: Procedure, node: str, prior: PriorState, patience: float, error: str) -> None:
