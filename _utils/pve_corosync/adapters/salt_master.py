@@ -286,10 +286,11 @@ def public(work: Callable) -> Callable:
         line = typed or shlex.join(["salt-run", f"corosync.{function.name}", *words])
         schedule = kwargs.get("__pub_schedule")
         user = f"schedule {schedule}" if schedule else ""
+        context[master.ORCHESTRATED] = run or {"command": line, "user": user}
         done = terminal.handle_interrupt(do, run["command"] if run else typed)
         saltenv = _find_saltenv(opts)
         with commands.for_cluster(given.get("cluster"), run["command"] if run else "", line, saltenv):
-            report = reported(function.name, done, context, run, line, user=user)
+            report = reported(function.name, done, context, run)
             if given.get("brief"):
                 return _shorten(function.name, report, context)
         if not text:
@@ -312,25 +313,15 @@ def public(work: Callable) -> Callable:
 READS = ("status", "fleet", "plan", "verify", "journal", "report", "ready", "watch")
 
 
-def reported(
-    do: str,
-    work: Callable[[], Report],
-    context: MutableMapping,
-    run: dict | None = None,
-    line: str = "",
-    *,
-    user: str = "",
-) -> Report:
+def reported(do: str, work: Callable[[], Report], context: MutableMapping, run: dict | None = None) -> Report:
     """Return the report of some work, also of one that is refused, with the exit code on both of Salt's ways.
 
     Salt takes ``__context__`` for an orchestration and the returned ``retcode`` for ``salt-run``, and turns a
     TypeError into success; so failure stands from the start, and is only taken back at the end.
 
-    :param run: of the orchestration, see :func:`public`. :param line: the command line without one.
-    :param user: who started it, if Salt's user says too little.
+    :param run: of the orchestration, see :func:`public`.
     :raises CommandExecutionError: the function has a defect.
     """
-    context[master.ORCHESTRATED] = run or {"command": line, "user": user}
     with _failing_until_done(do, context):
         report = add_failure_finding({"do": do, **_done(work, do)})
     if run:
