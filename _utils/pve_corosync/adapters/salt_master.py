@@ -13,9 +13,9 @@ import os
 import shlex
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, MutableMapping
+from collections.abc import Callable, Mapping, MutableMapping
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import salt.client
 import salt.exceptions
@@ -34,7 +34,7 @@ from pve_corosync.findings import Finding, found, refusal
 from pve_corosync.node import files as node_files
 from pve_corosync.pillar import reader
 from pve_corosync.render import state_comments
-from pve_corosync.report import BriefReport, Report, add_failure_finding
+from pve_corosync.report import Report, add_failure_finding
 from pve_corosync.tools import system
 from salt.exceptions import (
     AuthenticationError,
@@ -47,6 +47,8 @@ from salt.exceptions import (
 from salt.utils import hashutils
 
 log = logging.getLogger(__name__)
+
+AnyReport = TypeVar("AnyReport", bound=Mapping[str, Any])  #: a full report, or a brief one
 
 #: the short names of this project's orchestrations; each file is one line that has the full one in it.
 ORCHESTRATIONS = ("failover", "nominal", "restart", "rebuild", "add", "remove", "device", "reboot")
@@ -292,7 +294,7 @@ def public(work: Callable) -> Callable:
         with commands.for_cluster(given.get("cluster"), run["command"] if run else "", line, saltenv):
             report = reported(function.name, done, context, run)
             if given.get("brief"):
-                return _shorten(function.name, report, context)
+                return _fail_until_done(function.name, context, lambda: state_comments.shorten_report(report))
         if not text:
             return report
         if report.get("text") is not None:
@@ -322,30 +324,24 @@ def reported(do: str, work: Callable[[], Report], context: MutableMapping, run: 
     :param run: of the orchestration, see :func:`public`.
     :raises CommandExecutionError: the function has a defect.
     """
-    with _failing_until_done(do, context):
-        report = add_failure_finding({"do": do, **_done(work, do)})
+    report = _fail_until_done(do, context, lambda: add_failure_finding({"do": do, **_done(work, do)}))
     if run:
         report["command"] = run["command"]
-    context["retcode"] = report["retcode"]
     return report | {"outputter": "corosync_table"}
 
 
-def _shorten(do: str, report: Report, context: MutableMapping) -> BriefReport:
-    """Return the text of a report with its most important keys; a defect here fails the command, too."""
-    with _failing_until_done(do, context):
-        brief = state_comments.shorten_report(report)
-    context["retcode"] = brief["retcode"]
-    return brief
+def _fail_until_done(do: str, context: MutableMapping, build: Callable[[], AnyReport]) -> AnyReport:
+    """Return the report that ``build`` makes, and set its exit code; until then, the exit code is failure.
 
-
-@contextlib.contextmanager
-def _failing_until_done(do: str, context: MutableMapping) -> Iterator[None]:
-    """Set the exit code to failure, and raise a TypeError as an error that Salt does not take for success."""
+    A TypeError is raised as an error that Salt does not take for success.
+    """
     context["retcode"] = exit_codes.FAILED
     try:
-        yield
+        report = build()
     except TypeError as exc:
         raise CommandExecutionError(f"corosync.{do} has a defect: {exc!r}") from exc
+    context["retcode"] = report["retcode"]
+    return report
 
 
 def _done(work: Callable[[], Report], do: str) -> Report:
