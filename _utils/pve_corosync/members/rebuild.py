@@ -96,18 +96,16 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     owned = sorted(path.split("/")[-1].removesuffix(".conf") for path in own_paths)
     needed = [*join.links.values(), phases.wanted_primary(request.layout)[node]]
     harm, advice = _check_guests(run, join, cluster, owned)
-    is_refused = run.refused([*join_harm.check_addresses(request.layout, joining, needed), *harm])
     # Give the advice on lost disks only if the run ends here. After a join, the exit checklist gives it.
-    if is_refused or test:
+    if run.refused([*join_harm.check_addresses(request.layout, joining, needed), *harm]):
         run.add_findings(*advice)
-    if is_refused:
         return "refused"
     if test:
         entry = format_message(f"old-entry/{join.old_entry}" if join.old_entry else "old-entry")
         summary = format_message("join/test", entry=entry, **params)
         if owned:
             summary = format_message("join/owns", summary=summary, guests=owned)
-        return run.ends("test", summary)
+        return run.ends("test", summary, *advice)
 
     end_receives_from(run, cluster, node, join.member)
     join = _keep_votes(run, join)
