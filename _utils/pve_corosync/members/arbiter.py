@@ -79,7 +79,7 @@ class Arbiter:
         self._call("file.mkdir", {"dir_path": posixpath.dirname(DROP_IN)})
         self._call("file.write", {"path": DROP_IN, "args": REQUIRE_TLS})
         self._call("pkg.install", {"pkgs": [QNETD], "refresh": True}, INSTALL_WAIT)
-        run.note_act(run.add_row(text, [self.minion], {}, begun))
+        run.record_act(self.minion, text, begun)
 
     def confirm_tls(self) -> None:
         """Stop unless the running daemon requires TLS."""

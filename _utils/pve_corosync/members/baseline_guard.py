@@ -111,7 +111,7 @@ class BaselineGuard:
             is_late = self.run.backend.elapsed() >= deadline
             if lost := [row for row in shortfalls if is_late or row.is_final]:
                 missing = _describe_shortfalls(lost)
-                self._add_row(node, started, missing)
+                self.run.record_act(node, format_message("reboot/as-before"), started, missing)
                 if not is_forced:
                     raise Stopped(format_message("reboot/lost", missing=missing))
                 self._accept(node, lost, missing)
@@ -123,11 +123,7 @@ class BaselineGuard:
                 announced = missing
                 self.run.backend.report_progress(format_message("reboot/until-as-before", missing=missing))
             self.run.backend.sleep(PAUSE_S)
-        self._add_row(node, started)
-
-    def _add_row(self, node: str, started: float, missing: str = "") -> None:
-        failures = {node: missing} if missing else {}
-        self.run.note_act(self.run.add_row(format_message("reboot/as-before"), [node], failures, started))
+        self.run.record_act(node, format_message("reboot/as-before"), started)
 
     def _list_shortfalls(self, survey: Survey, kinds: Collection[Kind]) -> list[Shortfall]:
         nodes = ("", *self.run.request.nodes)

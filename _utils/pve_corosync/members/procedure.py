@@ -150,6 +150,10 @@ class Procedure(Run):
     def note_act(self, row: DoneRow) -> None:
         self.backend.write_journal(row["text"], tag=self.does, **row)
 
+    def record_act(self, node: str, text: str, started: float, problem: str = "") -> None:
+        """Add an action on one node to the report and the journal. It has failed if there is a problem."""
+        self.note_act(self.add_row(text, [node], {node: problem} if problem else {}, started))
+
     def query_nodes(self, nodes: Sequence[str], function: str, kwarg: dict | None = None) -> dict:
         """Call a function on nodes at once, and return ``{node: value}``."""
         return _require_success(self.ask(nodes, function, kwarg, WAIT))
@@ -176,7 +180,7 @@ class Procedure(Run):
         """
         started = self.backend.elapsed()
         pending = self.until(seconds, missing, lambda pending: not pending)
-        self.note_act(self.add_row(text, [node], {node: pending} if pending else {}, started))
+        self.record_act(node, text, started, pending)
         return pending
 
     def run_exit_checklist(self) -> tuple[Cluster, list[ChecklistItem], list[Finding]]:

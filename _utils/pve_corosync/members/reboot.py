@@ -451,7 +451,7 @@ def _wait_for_boot(run: Procedure, node: str, prior: PriorState, patience: float
             raise Stopped(format_message("reboot/away", node=node, minutes=patience / 60))
         run.backend.sleep(PAUSE_S)
     run.backend.write_journal(REBOOTED, node=node, boot=answer["boot"])
-    run.note_act(run.add_row(format_message("reboot/started", node=node), [node], {}, started))
+    run.record_act(node, format_message("reboot/started", node=node), started)
 
 
 class OutageDetector:

@@ -39,7 +39,7 @@ def end_receives(run: Procedure, nodes: Iterable[str], vmids: list[str]) -> bool
         elif answers and answers[node]["ended"]:
             text = format_message("recover/end-receives", guests=vmids)
             run.backend.report_progress(text)
-            run.note_act(run.add_row(text, [node], {}, started))
+            run.record_act(node, text, started)
     if errors:
         raise Stopped("; ".join(errors))
     return run.acts > acts
