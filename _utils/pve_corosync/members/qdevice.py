@@ -18,7 +18,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.device_votes import SECTION
 from pve_corosync.cluster.layouts.position import locate
@@ -236,7 +235,7 @@ def _wait_for_votes(run: Procedure, nodes: list[str], condition: Callable[[dict]
 
 def _finish(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:
     """Return the result of the run, or raise :class:`Stopped` if a node has no quorum."""
-    run.report["state"] = state_rows.list_node_states(cluster)
+    run.report_state(cluster)
     lost = [name for name, node in cluster.answered.items() if not node.quorate]
     if lost:
         raise Stopped(format_message("device-no-quorum", nodes=lost))
