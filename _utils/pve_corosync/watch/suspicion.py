@@ -152,9 +152,7 @@ def _list_down_links(seen: WatchedCluster, fault: Fault, unstable: set[str]) -> 
 
 def _compute_least_gap(seen: WatchedCluster) -> float:
     """Return the seconds that must lie between two checks, so that a working link can answer a ping."""
-    intervals: list[float] = []
-    for look in seen.daemons.values():
-        intervals += (look.get("interval") or {}).values()
+    intervals = [gap for look in seen.daemons.values() for gap in (look.get("interval") or {}).values()]
     return max(SECOND_LOOK_S, SECOND_LOOK_PINGS * max(intervals, default=0))
 
 
