@@ -10,7 +10,6 @@ import contextlib
 import os
 import signal
 import time
-from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass
 
@@ -89,9 +88,6 @@ class ProcessTable:
     def __init__(self, pids: Iterable[int] | None = None) -> None:
         """Read the processes with the given pids, or by default all processes."""
         self._processes = [*filter(None, map(find_process, list_pids() if pids is None else pids))]
-        self._children: dict[int, list[Process]] = defaultdict(list)
-        for process in self._processes:
-            self._children[process.parent].append(process)
 
     def read_commands(self, *names: str) -> dict[Process, list[str]]:
         """Return the command lines of the trusted processes whose names begin with one of ``names``.
@@ -111,7 +107,7 @@ class ProcessTable:
         """Return a process and its descendants, each parent before its children; [] if it has exited."""
         family = [ancestor] if ancestor.is_running() else []
         for member in family:
-            family += self._children.get(member.pid, ())
+            family += [row for row in self._processes if row.parent == member.pid]
         return family
 
 
