@@ -133,9 +133,8 @@ class Echo:
         self.sock = sock
         self.is_ipv4 = ip.family(source) == "ipv4"
         self.identifier = os.urandom(2)
-        self.sent = 0
         self.answered: set[int] = set()
-        self.sent_at: dict[int, float] = {}
+        self.sent_at: list[float] = []  #: by the number of the echo
         self.fastest_s = FIRST_ANSWER_S
         sock.setblocking(False)
         # Let the kernel timestamp the replies, because a busy node reads them late.
@@ -158,7 +157,7 @@ class Echo:
 
     def send(self, sizes: Sequence[int], pause_s: float) -> list[bool]:
         """Send a packet of each size, and return which were answered."""
-        numbers = range(self.sent, self.sent + len(sizes))
+        numbers = range(len(self.sent_at), len(self.sent_at) + len(sizes))
         for size in sizes:
             self._request(size)
             if pause_s:
@@ -168,13 +167,13 @@ class Echo:
 
     def _request(self, size: int) -> None:
         kind, ip_header = (8, 20) if self.is_ipv4 else (128, 40)
+        number = len(self.sent_at)
         # The padding is zeros, so the checksum is that of the header. For IPv6 the kernel computes it.
-        checksum = -((kind << 8) + int.from_bytes(self.identifier, "big") + self.sent) % 0xFFFF
-        header = _HEADER.pack(kind, 0, checksum, self.identifier, self.sent)
+        checksum = -((kind << 8) + int.from_bytes(self.identifier, "big") + number) % 0xFFFF
+        header = _HEADER.pack(kind, 0, checksum, self.identifier, number)
         # Wait for room in the send buffer, so that a full buffer does not count as packet loss.
         select.select([], [self.sock], [], LINGER_S)
-        self.sent_at[self.sent] = time.time()
-        self.sent += 1
+        self.sent_at.append(time.time())
         with contextlib.suppress(OSError):
             self.sock.send(header.ljust(size - ip_header, b"\0"))
 
