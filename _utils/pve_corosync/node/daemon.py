@@ -108,14 +108,11 @@ def check_config(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
         result = subprocesses.run(["corosync", "-t", "-c", path], timeout=timeout)
     if result.late:
         reason = f"corosync -t: no answer within {timeout:g} s: is a resolver of some ringX_addr dead?"
-        return {"ok": False, "text": reason, "rc": None, "warnings": []}
-    verdict = corosync.check_result(result.rc, result.out, result.err.replace(f"{folder}/", ""))
-    return {
-        "ok": verdict["ok"],
-        "text": "; ".join(verdict["errors"]),
-        "rc": result.rc,
-        "warnings": verdict["warnings"],
-    }
+        verdict: dict = {"ok": False, "errors": [reason], "warnings": []}
+    else:
+        verdict = corosync.check_result(result.rc, result.out, result.err.replace(f"{folder}/", ""))
+    text = "; ".join(verdict["errors"])
+    return {"ok": verdict["ok"], "text": text, "rc": result.rc, "warnings": verdict["warnings"]}
 
 
 def reload(timeout: float = RELOAD_TIMEOUT) -> dict:
