@@ -266,12 +266,10 @@ def _rank_kept_last(layout: Layout, links: dict[int, Link]) -> dict[int, Link]:
     """
     kept = {number: link for number, link in links.items() if link.kept}
     configured = {link.network: link.options for link in layout.links.values()}
-    abandoned = set(layout.abandoned_addresses)
     preferred = layout.ranked[0]
     is_displaced = preferred in kept and kept[preferred].network != layout.links[preferred].network
-    if not is_displaced and all(
-        link.network in configured and abandoned.isdisjoint(link.addresses.values()) for link in kept.values()
-    ):
+    is_left = any(link.network not in configured or layout.abandons(link) for link in kept.values())
+    if not (is_left or is_displaced):
         return links
     for number, link in kept.items():
         options = {key: value for key, value in link.options.items() if key != PRIORITY}
