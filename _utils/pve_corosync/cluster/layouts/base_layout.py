@@ -180,11 +180,10 @@ def _describe_link(
     fast = link_options.to_conf(layouts.fast_ping)
     if same and has_options(options, same):
         options = same.options
-    elif fast and fast.items() <= options.items():
-        options = {key: value for key, value in options.items() if key not in fast}
-        options |= {key: value for key, value in (same.options if same else {}).items() if key in fast}
-    has_pillar_options = same is not None and options is same.options
-    if not has_pillar_options:
+    else:
+        if fast and fast.items() <= options.items():
+            options = {key: value for key, value in options.items() if key not in fast}
+            options |= {key: value for key, value in (same.options if same else {}).items() if key in fast}
         options = dict(sorted(options.items() - PRECISION.items()))
     return {
         "number": number,
