@@ -59,7 +59,6 @@ def describe_servers(
     storages: dict[str, NetworkStorage] = {}
     unlocated = []
     arbiter = resolve(arbiter)
-    addresses = [arbiter]
     enabled = storage.parse_storages(storage_cfg, node)
     for name, row in enabled.items():
         mounted = storage.find_mounted_server(mounts, row.path)
@@ -70,7 +69,7 @@ def describe_servers(
             storages[name] = {"type": row.type, "servers": servers}
         elif row.is_shared:
             unlocated.append(name)
-        addresses += servers
+    addresses = [arbiter, *(server for row in storages.values() for server in row["servers"])]
     interfaces = {address: system.find_interface(routes, address) for address in addresses}
     return {
         "storages": storages,
