@@ -181,8 +181,7 @@ def cluster_fw(
         raise FirewallError(
             "no address of any node: every network in use is needed, or the nodes lock each other out"
         )
-    admins = {network(item): "management" for item in management}
-    admins = {item: admins[item] for item in drop_covered(admins)}
+    admins = dict.fromkeys(drop_covered(map(network, management)), "management")
     lines = [f"{rule} {MARK}" for rule in rules(ports, close_ssh, bool(admins), ssh_ports)]
     uses_set = needs_set or has_management_set(data) or names_management_set(data)
     if not uses_set:
