@@ -109,10 +109,7 @@ class _RuleIndex:
         for number, rule in enumerate(self._rules):
             for service in rule.services:
                 self._numbers.setdefault(service, []).append(number)
-
-    @property
-    def services(self) -> set[str]:
-        return set(self._numbers)
+        self.services = set(self._numbers)
 
     def list_applying(self, services: Iterable[str]) -> list[_Section]:
         """Return the rules that may apply to any of some services, in the order of the file."""
