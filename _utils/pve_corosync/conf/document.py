@@ -218,6 +218,14 @@ class Document:
         """Remove every line of a path such as ``totem.token``, and every section of that path."""
         self._edit(_removal(*self._items(path), *self.sections(path)))
 
+    def update(self, settings: dict[str, str | None]) -> None:
+        """Give each path its value, and remove those whose value is None."""
+        for path, value in settings.items():
+            if value is None:
+                self.remove(path)
+            else:
+                self.set(path, value)
+
     def set_version(self, version: int) -> None:
         """Set ``totem.config_version`` in every line that has it: pmxcfs takes the first, corosync the last.
 

@@ -110,11 +110,7 @@ def _edit_text(text: str, name: str, links: tuple, version: int, settings: tuple
         result.remove_link(number)
     for number, addresses, options in sorted(links):
         result.set_link(number, dict(addresses), dict(options))
-    for path, value in settings:
-        if value is None:
-            result.remove(path)
-        else:
-            result.set(path, value)
+    result.update(dict(settings))
     result.set_version(version)
     return result
 

@@ -153,11 +153,7 @@ def _find_start_blockers(cluster: Cluster, settings: dict[str, str | None]) -> l
         return []
     document = cluster.document()
     existing = next_boot.check_file(document.text)
-    for path, value in settings.items():
-        if value is None:
-            document.remove(path)
-        else:
-            document.set(path, value)
+    document.update(settings)
     return [reason for reason in next_boot.check_file(document.text) if reason not in existing]
 
 
