@@ -24,17 +24,9 @@ import itertools
 import operator
 from collections.abc import Collection, Iterator, Mapping
 
-from pve_corosync.cluster.topology import (
-    Addresses,
-    Links,
-    Pair,
-    Signature,
-    Topology,
-    address_sets,
-    in_order,
-    links_in,
-)
-from pve_corosync.conf.links import port_of
+from pve_corosync.cluster.cluster import Pair, in_order
+from pve_corosync.cluster.topology import Links, Topology, address_sets, links_in
+from pve_corosync.conf.links import Addresses, Signature, port_of
 from pve_corosync.pillar.link_options import DEFAULT_PORT
 
 MAX_LINKS = 8  # knet: links 0 to 7
