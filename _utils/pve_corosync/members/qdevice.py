@@ -235,7 +235,7 @@ def _wait_for_votes(run: Procedure, nodes: list[str], condition: Callable[[dict]
 
 def _finish(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:
     """Return the result of the run, or raise :class:`Stopped` if a node has no quorum."""
-    run.report_state(cluster)
+    run.report["state"] = run.list_node_states(cluster)
     lost = [name for name, node in cluster.answered.items() if not node.quorate]
     if lost:
         raise Stopped(format_message("device-no-quorum", nodes=lost))
