@@ -33,5 +33,5 @@ class BackgroundTask:
         return bool(futures.wait([self._outcome], seconds).done)
 
     def get_result(self) -> Any:
-        """Return what the work has returned, or raise what it has raised."""
+        """Wait for the work, and return what it has returned, or raise what it has raised."""
         return self._outcome.result()

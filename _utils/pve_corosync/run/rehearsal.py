@@ -223,12 +223,11 @@ def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Re
     return run.ends("failed" if tested["untested"] or has_problems else "done", summary)
 
 
-def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged: dict) -> list[Finding]:
+def _check_ssh(run: Phase, observed: Cluster, peers: list[str], staged: dict) -> list[Finding]:
     """Return the findings on failed SSH connections between the nodes.
 
     If the primary network is down between two nodes, the finding blames the network and not the SSH port.
 
-    :param addresses: ``{node: address}`` on the layout's primary network.
     :param staged: ``{node: its result of corosync.stage}``, whose key ``ssh`` has the error for each peer.
     """
     layout = run.request.layout
@@ -239,7 +238,7 @@ def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged:
         words = {"layout": layout.name, "between": join_pairs(cut, layout.nodes)}
         data: dict[str, Any] = {"network": layout.primary, "pairs": [*map(list, cut)]}
         problems.append(found("primary-dead", "probe", forceable=False, words=words, **data))
-    for peer in addresses:
+    for peer in peers:
         connected = [node for node in staged if in_order(node, peer) not in cut]
         refusals = {node: error for node in connected if (error := logins.get((node, peer)))}
         if refusals:
@@ -280,7 +279,7 @@ def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     addresses = phases.wanted_primary(run.request.layout, run.request.excluded)
     run.backend.report_progress(format_message("rehearse"))
     staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
-    problems += _check_ssh(run, observed, addresses, staged)
+    problems += _check_ssh(run, observed, [*addresses], staged)
     problems += check_name_users(run, run.request.view(observed), staged)
     run.add_findings(*_check_publication(run, [*staged]), *_check_ban_tools(run, [*staged]))
     if run.add_problems(problems):
