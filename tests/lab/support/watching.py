@@ -32,7 +32,7 @@ def brought(lab):
         lab.write(MASTER, MORE_PILLAR, "{}\n")
         lab.reset()
         lab.salt("-L", ",".join(lab.nodes), "saltutil.refresh_pillar")
-        lab.salt("-L", ",".join(lab.nodes), "state.apply", "corosync.watch", check=True)
+        wait_for(applied, 300, every=5, what="the removal of the watch")
         lab.exec(MASTER, ["rm", "-rf", KEPT])
 
 
