@@ -22,6 +22,7 @@ class WriteTest(TypedDict, total=False):
 
     can_write: bool
     reaches: list[str]  #: the peers with a connected link; if Corosync is busy, those that answer a ping
+    has_met: list[str]  #: the peers to which Corosync has sent during the test, so that a link was up
     reaches_arbiter: bool
     membership: list[str]  #: empty while Corosync synchronizes a new one, because it answers no query then
     is_contested: bool  #: another master was first to test for a stop, and means other nodes
@@ -77,9 +78,9 @@ def has_quorum_alone(cluster: Cluster, tests: dict[str, WriteTest], silent: Coll
 def can_leave(cluster: Cluster, members: Collection[str], own: WriteTest, pinging: Collection[str]) -> bool:
     """Return whether a joiner's own failed test write shows that the earlier members have quorum without it.
 
-    A node whose Corosync meets no member stalls none, and stays. If its membership has quorum, only the
-    members in it count. Other joiners never do, because they may leave at the same moment. A member must also
-    answer now, because a membership outlasts a dead node.
+    A node whose Corosync has met no member during the test stalls none, and stays. If its membership has
+    quorum, only the members in it count. Other joiners never do, because they may leave at the same moment. A
+    member must also answer now, because a membership outlasts a dead node.
 
     :param pinging: The nodes that answer a ping. At 30 % loss, a link is down for half of the time.
     """
@@ -88,7 +89,8 @@ def can_leave(cluster: Cluster, members: Collection[str], own: WriteTest, pingin
     others = reaches.union(pinging).intersection(members)
     if has_votes(cluster, membership, has_device):
         others &= membership
-    return bool(others & (reaches | membership)) and has_votes(cluster, others, has_device)
+    met = reaches.union(membership, own.get("has_met") or ())
+    return bool(others & met) and has_votes(cluster, others, has_device)
 
 
 def is_held_back(cluster: Cluster, name: str) -> bool:

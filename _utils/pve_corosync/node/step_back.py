@@ -83,6 +83,7 @@ def try_write(seconds: float, due_s: float | None = None) -> WriteTest:
     """
     began = time.monotonic()
     before = _count_traffic()
+    sent = _count_sent(daemon.query("cmap", "stats", timeout=QUERY_S))
     has_hung = due_s is not None and _does_early_write_hang(seconds, began + due_s)
     if not has_hung and _does_write_pass(began + seconds):
         return {"can_write": True}
@@ -103,6 +104,7 @@ def try_write(seconds: float, due_s: float | None = None) -> WriteTest:
     return {
         "can_write": False,
         "reaches": sorted(reaches),
+        "has_met": [peer for peer, count in _count_sent(results).items() if count > sent.get(peer, count)],
         "reaches_arbiter": has_arbiter,
         "membership": [row["name"] for row in node.conf.nodes if row["nodeid"] in ids],
         "busy_cards": busy,
@@ -136,6 +138,12 @@ def _drop_departed_nodes() -> None:
     if quorum and (departed := listed - {*quorum["members"]}):
         log.warning("forming a new membership, because pmxcfs waits for the departed node IDs %s", departed)
         subprocesses.run(["corosync-cmapctl", "-s", "runtime.force_gather", "str", "yes"], timeout=QUERY_S)
+
+
+def _count_sent(results: dict[str, subprocesses.Result]) -> dict[str, int]:
+    """Return Corosync's messages to each peer. knet sends them only over a link that is up."""
+    links = daemon.parse_links(results, daemon.parse_runtime(results))
+    return {peer: sum(row["data_packets"] or 0 for row in rows.values()) for peer, rows in links.items()}
 
 
 def _count_traffic() -> dict[str, int]:

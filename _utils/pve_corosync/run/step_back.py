@@ -32,7 +32,7 @@ ORDER_S = 30.0
 REJOIN_ROUNDS = 3
 _TEST = {
     "can_write! reaches_arbiter is_contested": response_schemas.flag,
-    "reaches membership busy_cards": response_schemas.TEXTS,
+    "reaches has_met membership busy_cards": response_schemas.TEXTS,
 }
 
 

@@ -196,6 +196,15 @@ def test_a_console_that_gets_no_answer_in_time_stops_its_own_node(is_busy):
         assert called[called.index(STEP_BACK) :].count("corosync.try_write") == 3 * len(MAJORITY)
 
 
+def test_a_console_stops_its_own_node_although_its_links_are_down_just_as_it_looks():
+    with open_lossy_return() as world:
+        silence_members(world)
+        world.nodes.flickering_nodes.add("pve3")
+        stalls = Stalls(world)
+        assert "stepped-back" in list_codes(rejoin(world))
+        assert list_writers(world) == MAJORITY and 0 < stalls.longest_s <= LIMIT_S
+
+
 @pytest.mark.parametrize(
     "fault, is_busy",
     [

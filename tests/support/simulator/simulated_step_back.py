@@ -34,6 +34,11 @@ class StepBackFunctions:
         """The nodes whose Corosync tells a test write neither its membership nor its links."""
         return set()
 
+    @functools.cached_property
+    def flickering_nodes(self):
+        """The nodes whose lossy links are down just as a test write ends, while their join is under way."""
+        return set()
+
     def report_step_back(self, name):
         if step_back.NOTE not in self.sim.daemons[name].disk:
             return {}
@@ -72,10 +77,14 @@ class StepBackFunctions:
         pinging = [peer for peer in peers if any(sim.alive(network, name, peer) for network in networks)]
         cards = [*sim.addresses(name)] if name in self.busy_nodes else []
         membership = next((group for group in sim.partitions() if name in group), [name])
+        has_met = reaches = [peer for peer in peers if sim.up(name, peer)]
+        if name in self.flickering_nodes:
+            membership, reaches = [name], []
         return {
             "can_write": False,
             "membership": [] if is_busy else [*membership],
-            "reaches": pinging if is_busy else [peer for peer in peers if sim.up(name, peer)],
+            "reaches": pinging if is_busy else reaches,
+            "has_met": [] if is_busy else has_met,
             "reaches_arbiter": sim.is_served(name),
             "busy_cards": cards,
         }

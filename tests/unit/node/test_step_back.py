@@ -94,11 +94,8 @@ def test_a_failed_write_reports_the_peers_of_a_running_daemon_that_does_not_answ
             step_back.ping, "ping_all", return_value={links["pve2"]: True, links["pve3"]: None}
         ),
     ):
-        evidence = (
-            {"reaches": ["pve2"], "reaches_arbiter": True, "membership": [], "busy_cards": ["eno1"]}
-            if state == "active"
-            else {}
-        )
+        peers = {"reaches": ["pve2"], "has_met": [], "membership": []}
+        evidence = peers | {"reaches_arbiter": True, "busy_cards": ["eno1"]} if state == "active" else {}
         assert step_back.try_write(1) == {"can_write": False} | evidence
 
 
@@ -155,6 +152,25 @@ def test_a_failed_write_reports_the_membership_by_name(programs):
         mock.patch.object(step_back.cluster_file, "wait_writable", side_effect=files.Failed("late")),
     ):
         assert step_back.try_write(1)["membership"] == ["pve1", "pve3"]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "has_met"),
+    [({"pve2": 5, "pve3": 9}, ["pve2"]), ({}, [])],
+    ids=["a link was up meanwhile", "the daemon gave no answer at first"],
+)
+def test_a_failed_write_reports_the_peers_to_which_corosync_has_sent_meanwhile(programs, earlier, has_met):
+    def build_links(counts):
+        return {peer: {0: {"connected": False, "data_packets": count}} for peer, count in counts.items()}
+
+    programs["systemctl show"] = "ActiveState=active\n"
+    later = build_links({"pve2": 40, "pve3": 9})
+    with (
+        mock.patch.object(step_back.daemon, "parse_links", side_effect=[build_links(earlier), later, later]),
+        mock.patch.object(step_back.cluster_file, "wait_writable", side_effect=files.Failed("late")),
+    ):
+        test = step_back.try_write(1)
+    assert (test["reaches"], test["has_met"]) == ([], has_met)
 
 
 @pytest.mark.parametrize("listed", [(4, 7), (4, 7, 12)])
