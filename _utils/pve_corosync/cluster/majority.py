@@ -22,7 +22,7 @@ class WriteTest(TypedDict, total=False):
 
     can_write: bool
     reaches: list[str]  #: the peers with a connected link; if Corosync is busy, those that answer a ping
-    has_met: list[str]  #: the peers to which Corosync has sent during the test, so that a link was up
+    has_met: list[str]  #: the peers to which Corosync has sent during a run's test, so that a link was up
     reaches_arbiter: bool
     membership: list[str]  #: empty while Corosync synchronizes a new one, because it answers no query then
     is_contested: bool  #: another master was first to test for a stop, and means other nodes
@@ -89,8 +89,9 @@ def can_leave(cluster: Cluster, members: Collection[str], own: WriteTest, pingin
     others = reaches.union(pinging).intersection(members)
     if has_votes(cluster, membership, has_device):
         others &= membership
-    met = reaches.union(membership, own.get("has_met") or ())
-    return bool(others & met) and has_votes(cluster, others, has_device)
+    if not others & (reaches | membership):  # a ping does not show that a member's Corosync runs
+        others &= {*(own.get("has_met") or ())}
+    return has_votes(cluster, others, has_device)
 
 
 def is_held_back(cluster: Cluster, name: str) -> bool:

@@ -83,7 +83,8 @@ def try_write(seconds: float, due_s: float | None = None) -> WriteTest:
     """
     began = time.monotonic()
     before = _count_traffic()
-    sent = _count_sent(daemon.query("cmap", "stats", timeout=QUERY_S))
+    # Only a run needs ``has_met``. A paused Corosync must not shorten the watch's test by this query.
+    sent = {} if due_s is None else _count_sent(daemon.query("cmap", "stats", timeout=QUERY_S))
     has_hung = due_s is not None and _does_early_write_hang(seconds, began + due_s)
     if not has_hung and _does_write_pass(began + seconds):
         return {"can_write": True}

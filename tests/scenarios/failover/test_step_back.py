@@ -226,6 +226,20 @@ def test_a_console_that_gets_no_answer_keeps_a_vote_that_is_needed(fault, is_bus
         assert world.sim.has_quorum("pve3")
 
 
+def test_a_console_whose_links_are_down_keeps_a_vote_that_a_stopped_daemon_makes_necessary():
+    def stop_member(function):
+        if function == "corosync.wait":
+            world.nodes.service_stop("pve2", "corosync")
+            world.settle()
+
+    with open_lossy_return() as world:
+        silence_members(world)
+        world.nodes.flickering_nodes.add("pve3")
+        world.before_call = stop_member
+        assert rejoin(world)["retcode"] == 1
+        assert world.sim.has_quorum("pve3")
+
+
 def test_a_console_that_gets_no_answer_keeps_a_node_that_has_not_met_the_others_yet():
     with open_cut_cable() as world:
         world.has_master = False

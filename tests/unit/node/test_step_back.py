@@ -169,7 +169,7 @@ def test_a_failed_write_reports_the_peers_to_which_corosync_has_sent_meanwhile(p
         mock.patch.object(step_back.daemon, "parse_links", side_effect=[build_links(earlier), later, later]),
         mock.patch.object(step_back.cluster_file, "wait_writable", side_effect=files.Failed("late")),
     ):
-        test = step_back.try_write(1)
+        test = step_back.try_write(1, due_s=0)
     assert (test["reaches"], test["has_met"]) == ([], has_met)
 
 
