@@ -249,9 +249,8 @@ class LocalBackend(base.BaseBackend):
             return answers | self.sight.peers.salt_all({*nodes} - {own}, function, kwarg, wait)
         if function == "corosync.guard_writes":
             call = json.loads(bytes.fromhex(kwarg["request"]))
-            return self.sight.peers.salt_all({*nodes} - {own}, function, call, wait) | {
-                own: self._here(function, kwarg)
-            }
+            answers = self.sight.peers.salt_all({*nodes} - {own}, function, call, wait)
+            return answers | {own: self._here(function, kwarg)}
         if function in ("corosync.try_write", "corosync.step_back", "corosync.abandon_links"):
             return self._call_here_first(nodes, function, kwarg, wait, grace)
         if function == "corosync.time_write":
@@ -386,9 +385,8 @@ class LocalBackend(base.BaseBackend):
         while True:
             own_facts = self.functions["corosync.facts"]()
             answers = peers.facts(own_facts, names)
-            by_node |= {
-                name: step_effects.derive_outcome(name, step, facts) for name, facts in answers.items()
-            }
+            for name, facts in answers.items():
+                by_node[name] = step_effects.derive_outcome(name, step, facts)
             by_node |= {name: peers.why[name] for name in names if name not in by_node}
             names = [name for name in names if not is_success(by_node[name])]
             node = Node(here, own_facts)

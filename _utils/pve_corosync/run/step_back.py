@@ -150,9 +150,8 @@ class StepBack:
     def restore_quorum(self, run: Run) -> None:
         """Start the stopped nodes if the others have lost quorum in the rollback, and have no newer file."""
         tests = try_writes(run, self.members, 0)
-        if not tests or any(test["can_write"] for test in tests.values()):
-            return
-        if majority.has_quorum_alone(self.before, tests):
+        can_write = any(test["can_write"] for test in tests.values())
+        if not tests or can_write or majority.has_quorum_alone(self.before, tests):
             return
         nodes = run.backend.gather()[0].answered
         versions = {name: node.copies["local"].version or 0 for name, node in nodes.items()}
