@@ -120,7 +120,7 @@ def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[
     used: set[str] = set()
     for (node, folder, vmid), raw in configs.items():
         config = decode_utf8(raw)
-        disks = guests.list_disks(config)
+        disks = [*guests.map_disks(config).values()]
         paths = guests.list_host_paths(config)
         used.update(map(get_storage, disks))
         rows[vmid] = GuestRecord(

@@ -103,13 +103,8 @@ def list_ids(text: str) -> list[str]:
     return [value.lower() for value in (*uuids, *addresses)]
 
 
-def list_disks(text: str) -> list[str]:
-    """Return the volumes that a guest needs to start: no CD-ROM, unused disk or path of the host."""
-    return [*map_disks(text).values()]
-
-
 def map_disks(text: str) -> dict[str, str]:
-    """Return the volumes of :func:`list_disks` by their drive, such as ``scsi0``."""
+    """Return ``{drive: volume}`` of what a guest needs to start: no CD-ROM, unused disk or host path."""
     return {
         drive: drop_base(match[1])
         for drive, value in _DRIVE.findall(_drop_snapshots(text))
