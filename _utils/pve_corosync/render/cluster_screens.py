@@ -143,8 +143,9 @@ def format_apply(report: Report) -> list[Block]:
         screen_blocks.format_report_verdict(report),
         screen_blocks.format_headline(report),
         format_done_table(report.get("done", [])),
-        screen_blocks.format_ha(report) if report.get("expected_loss_s") else [],
     ]
+    if report.get("expected_loss_s"):
+        blocks.append(screen_blocks.format_ha(report))
     if report.get("verdict", {}).get("kind") == "waiting":
         # The run only waits for the command to be typed on the other nodes. Omit the checklist, because the
         # layout cannot be reached before that.
