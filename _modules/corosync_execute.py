@@ -417,15 +417,15 @@ def begin_write() -> bool:
 def try_write(request: Text) -> WriteTest:
     """Wait until ``/etc/pve`` takes a write, and return a ``cluster.majority.WriteTest``.
 
-    :param request: The JSON object ``{"seconds", "stops", "due_s"}``, encoded as for ``abandon_links``. It
-        has the longest wait, any nodes that the watch will stop if no write passes, and the shortest wait if
-        the time of ``begin_write`` may count.
+    :param request: The JSON object ``{"seconds", "stops", "due_s", "is_after_stop"}``, encoded as for
+        ``abandon_links``. It has the longest wait, any nodes that the watch will stop if no write passes, the
+        shortest wait if the time of ``begin_write`` may count, and whether nodes were just stopped.
     """
     with shell.open_request(request, "seconds") as test:
         seconds = float(test["seconds"])
         stops = test.get("stops")
     claim = stepping_back.claim_stop(stops, seconds) if stops else {}
-    return claim | stepping_back.try_write(seconds, test.get("due_s"))
+    return claim | stepping_back.try_write(seconds, test.get("due_s"), bool(test.get("is_after_stop")))
 
 
 @internal

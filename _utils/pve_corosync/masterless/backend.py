@@ -297,7 +297,8 @@ class LocalBackend(base.BaseBackend):
             if function != "corosync.try_write":
                 with self._order_locks[name]:
                     return self.sight.peers.salt(name, function, call, wait)
-            is_needless = own in nodes and has_written.wait(1.0)
+            # After a stop, a peer's pmxcfs can hang alone, and only its own test ends that.
+            is_needless = own in nodes and not call.get("is_after_stop") and has_written.wait(1.0)
             return {} if is_needless else self.sight.peers.salt(name, function, call, wait)
 
         pool = ThreadPoolExecutor(len(nodes))

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import logging
-import re
 import time
 
 from pve_corosync.cluster.majority import WriteTest
@@ -15,13 +13,12 @@ from pve_corosync.node import (
     etc_pve_client,
     files,
     ping,
+    process_group,
     runs,
     subprocesses,
     systemd_timer,
 )
 from pve_corosync.tools import corosync, qdevice, system
-
-log = logging.getLogger(__name__)
 
 #: exists from the stop until this node has quorum again; it stays over a boot.
 NOTE = f"{files.STATE_DIR}/stepped-back"
@@ -63,30 +60,36 @@ def _does_early_write_hang(seconds: float, due: float) -> bool:
     return False
 
 
-def _does_write_pass(end: float) -> bool:
-    while True:
-        left = max(LAST_WRITE_S, end - time.monotonic())
-        is_last = left < LOOK_S + LAST_WRITE_S
-        with contextlib.suppress(files.Failed):
-            cluster_file.wait_writable(left if is_last else LOOK_S, is_large=True)
+def _does_write_pass(end: float, is_after_stop: bool) -> bool:
+    while end - time.monotonic() >= LOOK_S + LAST_WRITE_S:
+        if _can_write(LOOK_S):
             return True
-        if is_last:
-            return False
-        _drop_departed_nodes()
+        process_group.drop_departed_nodes(QUERY_S)
+    if is_after_stop:  # Corosync has had the time for its new membership, so only pmxcfs can still wait
+        process_group.restart_synchronization(QUERY_S)
+    return _can_write(max(LAST_WRITE_S, end - time.monotonic()))
 
 
-def try_write(seconds: float, due_s: float | None = None) -> WriteTest:
+def _can_write(seconds: float) -> bool:
+    with contextlib.suppress(files.Failed):
+        cluster_file.wait_writable(seconds, is_large=True)
+        return True
+    return False
+
+
+def try_write(seconds: float, due_s: float | None = None, is_after_stop: bool = False) -> WriteTest:
     """Wait for a write to ``/etc/pve``. If none passes, report what this node's quorum could rest on.
 
     :param due_s: If given, a write of :func:`begin_write` may serve as the test, which then ends no sooner
         than after this many seconds.
+    :param is_after_stop: Whether the Corosync of other nodes was just stopped.
     """
     began = time.monotonic()
     before = _count_traffic()
     # Only a run needs ``has_met``. A paused Corosync must not shorten the watch's test by this query.
     sent = {} if due_s is None else _count_sent(daemon.query("cmap", "stats", timeout=QUERY_S))
     has_hung = due_s is not None and _does_early_write_hang(seconds, began + due_s)
-    if not has_hung and _does_write_pass(began + seconds):
+    if not has_hung and _does_write_pass(began + seconds, is_after_stop):
         return {"can_write": True}
     if daemon.read_unit_state() != "active":
         return {"can_write": False}
@@ -125,20 +128,6 @@ def claim_stop(nodes: list[str], seconds: float) -> WriteTest:
             return {"is_contested": True}
         files.write_json(path, {"nodes": nodes, "until": now + seconds + CLAIM_S})
     return {}
-
-
-def _drop_departed_nodes() -> None:
-    """Have Corosync form its membership anew if a process group still lists a node that has left.
-
-    That happens if a node leaves while its join is being synchronized, and pmxcfs then waits for it for ever.
-    Only the next synchronization removes it (corosync 3.1.9, exec/cpg.c: joinlist_remove_zombie_pi_entries).
-    """
-    quorum = daemon.parse_output(corosync.quorum, daemon.query("quorum", timeout=QUERY_S)["quorum"])
-    groups = subprocesses.run(["corosync-cpgtool", "-d", ","], timeout=QUERY_S).out
-    listed = {int(nodeid) for nodeid in re.findall(r"(?m),(\d+)$", groups)}
-    if quorum and (departed := listed - {*quorum["members"]}):
-        log.warning("forming a new membership, because pmxcfs waits for the departed node IDs %s", departed)
-        subprocesses.run(["corosync-cmapctl", "-s", "runtime.force_gather", "str", "yes"], timeout=QUERY_S)
 
 
 def _count_sent(results: dict[str, subprocesses.Result]) -> dict[str, int]:

@@ -134,7 +134,7 @@ class StepBack:
             self._unblock(run, grace=WAIT_S)
             run.backend.sleep(self.stall_s / 2)  # they connect again within a token timeout
         for _round in range(REJOIN_ROUNDS if self.is_rejoin else 1):
-            tests = try_writes(run, self.members, 1.5 * self.stall_s)
+            tests = try_writes(run, self.members, 1.5 * self.stall_s, is_after_stop=True)
             if any(test["can_write"] for test in tests.values()):
                 return
             if tests and not self._have_quorum_alone(run, tests):
@@ -196,15 +196,14 @@ def compute_stall_s(cluster: Cluster) -> float:
 
 
 def try_writes(
-    run: Run, nodes: Collection[str], seconds: float, stops: Collection[str] = (), due_s: float | None = None
+    run: Run, nodes: Collection[str], seconds: float, **more: object
 ) -> dict[str, majority.WriteTest]:
     """Give nodes some seconds, but at least :data:`WRITE_S`, for a write; return the answers.
 
-    :param stops: The nodes that the watch will stop if no write passes.
-    :param due_s: As for ``node.step_back.try_write``.
+    :param more: The other keys of the request of ``corosync.try_write``.
     """
     seconds = max(WRITE_S, seconds)
-    call = encode_request(seconds=seconds, stops=[*stops], due_s=due_s)
+    call = encode_request(seconds=seconds, **more)
     wait = seconds + run.settings["gather_timeout"] + WAIT_S
     answers = run.backend.call_nodes(nodes, "corosync.try_write", call, wait, grace=WAIT_S)
     tests = {name: response_schemas.checked(row.get("return"), _TEST)[0] for name, row in answers.items()}

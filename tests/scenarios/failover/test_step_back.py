@@ -178,6 +178,13 @@ def test_a_console_that_cannot_log_in_to_a_member_relies_on_what_the_other_reach
         assert is_stopped(world) != is_off and world.sim.has_quorum("pve1")
 
 
+def test_the_stop_helps_although_it_leaves_the_members_pmxcfs_waiting():
+    with open_lossy_return() as world:
+        world.nodes.waiting_pmxcfs.update(MAJORITY)
+        assert "stepped-back" in list_codes(rejoin(world))
+        assert is_stopped(world) and not world.nodes.waiting_pmxcfs
+
+
 def silence_members(world, is_busy=False):
     """No member answers the test write in time, and pve3's Corosync may answer no query either."""
     world.nodes.returns |= {("corosync.try_write", name): "timed out" for name in MAJORITY}

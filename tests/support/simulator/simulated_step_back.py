@@ -39,6 +39,11 @@ class StepBackFunctions:
         """The nodes whose lossy links are down just as a test write ends, while their join is under way."""
         return set()
 
+    @functools.cached_property
+    def waiting_pmxcfs(self):
+        """The nodes whose test writes hang until one after a stop has restarted the synchronization."""
+        return set()
+
     def report_step_back(self, name):
         if step_back.NOTE not in self.sim.daemons[name].disk:
             return {}
@@ -49,8 +54,11 @@ class StepBackFunctions:
 
     def corosync_try_write(self, name, request):
         test = json.loads(bytes.fromhex(request))
-        claim = test["stops"] and self.run_on_node(name, step_back.claim_stop, test["stops"], test["seconds"])
-        return (claim or {}) | self._try_write(name, test["seconds"], test["due_s"])
+        seconds, stops = test["seconds"], test.get("stops")
+        claim = self.run_on_node(name, step_back.claim_stop, stops, seconds) if stops else {}
+        if test.get("is_after_stop"):
+            self.waiting_pmxcfs.clear()
+        return claim | self._try_write(name, seconds, test.get("due_s"))
 
     def corosync_begin_write(self, name):
         self.early_writes.pop(name, None)
@@ -61,6 +69,7 @@ class StepBackFunctions:
     def _try_write(self, name, seconds, due_s):
         sim = self.sim
         can_write = sim.has_quorum(name) and sim.write_seconds(name) <= seconds
+        can_write = can_write and name not in self.waiting_pmxcfs
         age = self.clock - self.early_writes.get(name, self.clock)
         if due_s is not None and 0 < age < step_back.EARLY_S:
             seconds = max(seconds - age, due_s, 0) + step_back.QUERY_S

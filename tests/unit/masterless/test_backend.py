@@ -65,3 +65,14 @@ def test_a_write_that_passes_ends_the_test_at_once(writer, asked):
     answers = LocalBackend._call_here_first(backend, ["pve1", "pve3"], "corosync.try_write", call, 9, 0.2)
     is_over.set()
     assert (answers.keys(), called) == ({writer}, asked)
+
+
+def test_after_a_stop_the_peers_test_their_writes_although_this_node_can_write():
+    is_asked = threading.Event()
+    backend = mock.Mock()
+    backend.request.node_name = "pve1"
+    backend._here = lambda *_call: {"return": {"can_write": True}, "success": True}
+    backend.sight.peers.salt = lambda *_call: is_asked.set() or backend._here()
+    call = {"request": b'{"seconds": 15, "is_after_stop": true}'.hex()}
+    LocalBackend._call_here_first(backend, ["pve1", "pve2"], "corosync.try_write", call, 9, 0.2)
+    assert is_asked.wait(30)

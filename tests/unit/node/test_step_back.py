@@ -173,13 +173,43 @@ def test_a_failed_write_reports_the_peers_to_which_corosync_has_sent_meanwhile(p
     assert (test["reaches"], test["has_met"]) == ([], has_met)
 
 
-@pytest.mark.parametrize("listed", [(4, 7), (4, 7, 12)])
-def test_a_new_membership_is_forced_only_for_a_departed_node_in_a_process_group(programs, listed):
+def list_repairs(programs, hangs_s, listed=(4, 7), **request):
+    """Return ``(second, repair)`` for a test of 15 s on a node whose writes hang for some seconds."""
     programs["corosync-quorumtool"] = "Quorate: Yes\n"
     programs["corosync-cpgtool"] = "GRP_NAME,PID,NODEID\n" + "".join(f"pve_dcdb_v1,99,{n}\n" for n in listed)
+    now, repairs = 0, []
+
+    def wait_writable(seconds, is_large):
+        nonlocal now
+        words = ("force_gather", "cpg_join")
+        repairs.extend((now, word) for line in programs[None] for word in words if word in line)
+        programs[None].clear()
+        now += seconds
+        if now < hangs_s:
+            raise files.Failed("late")
+
     with (
+        mock.patch.object(step_back, "time", mock.Mock(monotonic=lambda: now)),
         mock.patch.object(step_back.corosync, "quorum", return_value={"members": [4, 7]}),
-        mock.patch.object(step_back.cluster_file, "wait_writable", side_effect=[files.Failed("late"), 0.1]),
+        mock.patch.object(step_back.cluster_file, "wait_writable", wait_writable),
     ):
-        assert step_back.try_write(15) == {"can_write": True}
-    assert any("runtime.force_gather" in line for line in programs[None]) == (12 in listed)
+        assert step_back.try_write(15, **request) == {"can_write": True}
+    return repairs
+
+
+def test_a_departed_node_is_dropped_from_the_process_group_which_is_then_synchronized(programs):
+    assert list_repairs(programs, 4, listed=(4, 7, 12)) == [(3, "force_gather"), (3, "cpg_join")]
+
+
+def test_after_a_stop_a_pmxcfs_that_still_hangs_is_synchronized_once(programs):
+    assert list_repairs(programs, 10, is_after_stop=True) == [(9, "cpg_join")]
+
+
+def test_the_group_is_left_alone_without_a_stop_and_while_corosync_may_still_form_its_membership(programs):
+    assert list_repairs(programs, 10) == []
+    assert list_repairs(programs, 8, is_after_stop=True) == []
+
+
+def test_a_pmxcfs_that_answers_no_read_makes_no_other_node_wait_for_it(programs):
+    programs["stat"] = None
+    assert list_repairs(programs, 10, is_after_stop=True) == []

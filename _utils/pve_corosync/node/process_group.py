@@ -1,0 +1,47 @@
+"""Ends a wait of pmxcfs that nothing else would end, after a node has left in the middle of its join.
+
+After each change of its process group, pmxcfs takes no write until all members have sent their state.
+Corosync before 3.1.10-pve3 can list such a departed node again, on all nodes or only on some (its commit
+2ab885ab). Their pmxcfs then waits for that node, or for peers that have seen no change (pve-cluster, dfsm.c).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import re
+import sys
+
+from pve_corosync.node import daemon, etc_pve_client, files, subprocesses
+from pve_corosync.tools import corosync
+
+log = logging.getLogger(__name__)
+
+#: joins the group, and leaves it by ending. No tool of Corosync does that. 6 is ``CS_ERR_TRY_AGAIN``.
+VISITOR = """import ctypes, struct, time
+cpg, handle = ctypes.CDLL("libcpg.so.4"), ctypes.c_uint64()
+cpg.cpg_initialize(ctypes.byref(handle), None)
+while cpg.cpg_join(handle, struct.pack("I128s", 12, b"pve_dcdb_v1")) == 6:
+    time.sleep(0.05)
+"""
+
+
+def drop_departed_nodes(timeout: float) -> None:
+    """Have Corosync form a new membership if a group lists a node that has left. That removes the node."""
+    quorum = daemon.parse_output(corosync.quorum, daemon.query("quorum", timeout=timeout)["quorum"])
+    groups = subprocesses.run(["corosync-cpgtool", "-d", ","], timeout).out
+    listed = {int(nodeid) for nodeid in re.findall(r"(?m),(\d+)$", groups)}
+    if quorum and (departed := listed - {*quorum["members"]}):
+        log.warning("forming a new membership, because pmxcfs waits for the departed node IDs %s", departed)
+        subprocesses.run(["corosync-cmapctl", "-s", "runtime.force_gather", "str", "yes"], timeout)
+        restart_synchronization(timeout)
+
+
+def restart_synchronization(timeout: float) -> None:
+    """Change the group on all nodes alike, so that every pmxcfs sends its state again.
+
+    Nothing happens if this node's pmxcfs is paused or waits for its disk: all nodes would then wait for it.
+    """
+    with contextlib.suppress(files.Failed):
+        etc_pve_client.read_age("corosync.conf", timeout)
+        subprocesses.run([sys.executable, "-I", "-S", "-c", VISITOR], 2 * timeout)
