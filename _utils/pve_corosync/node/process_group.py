@@ -17,12 +17,18 @@ from pve_corosync.tools import corosync
 
 log = logging.getLogger(__name__)
 
-#: joins the group, and leaves it by ending. No tool of Corosync does that. 6 is ``CS_ERR_TRY_AGAIN``.
+#: joins the group and leaves it, which no tool of Corosync does. 1 is ``CS_OK``, and 6 ``CS_ERR_TRY_AGAIN``.
+#: It must neither just end nor be killed. During a synchronization, the leave that Corosync then sends would
+#: overtake the join, and the group would list a dead process for ever (exec/cpg.c: cpg_lib_exit_fn).
 VISITOR = """import ctypes, struct, time
 cpg, handle = ctypes.CDLL("libcpg.so.4"), ctypes.c_uint64()
-cpg.cpg_initialize(ctypes.byref(handle), None)
-while cpg.cpg_join(handle, struct.pack("I128s", 12, b"pve_dcdb_v1")) == 6:
-    time.sleep(0.05)
+def is_accepted(call):
+    while (code := call(handle, struct.pack("I128s", 12, b"pve_dcdb_v1"))) == 6:
+        time.sleep(0.05)
+    return code == 1
+if cpg.cpg_initialize(ctypes.byref(handle), None) == 1 and is_accepted(cpg.cpg_join):
+    cpg.cpg_dispatch(handle, 1)  # waits for one event, usually the join
+    is_accepted(cpg.cpg_leave)
 """
 
 
@@ -44,4 +50,4 @@ def restart_synchronization(timeout: float) -> None:
     """
     with contextlib.suppress(files.Failed):
         etc_pve_client.read_age("corosync.conf", timeout)
-        subprocesses.run([sys.executable, "-I", "-S", "-c", VISITOR], 2 * timeout)
+        subprocesses.run([sys.executable or "python3", "-I", "-S", "-c", VISITOR], timeout, kill=False)

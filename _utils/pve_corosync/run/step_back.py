@@ -133,13 +133,14 @@ class StepBack:
         elif self.block_new_links:  # no rollback follows, so the writes must pass on the new links too
             self._unblock(run, grace=WAIT_S)
             run.backend.sleep(self.stall_s / 2)  # they connect again within a token timeout
+        waiting = self.members  # a member's pmxcfs can hang alone, and a login over the lossy path can fail
         for _round in range(REJOIN_ROUNDS if self.is_rejoin else 1):
-            tests = try_writes(run, self.members, 1.5 * self.stall_s, is_after_stop=True)
-            if any(test["can_write"] for test in tests.values()):
-                return
-            if tests and not self._have_quorum_alone(run, tests):
+            tests = try_writes(run, waiting, 1.5 * self.stall_s, is_after_stop=True)
+            waiting = [name for name in waiting if not tests.get(name, {}).get("can_write")]
+            is_stalled = bool(tests) and waiting == self.members
+            if not waiting or (is_stalled and not self._have_quorum_alone(run, tests)):
                 break
-        if tests:  # without any answer, a start would most likely stall the members again
+        if is_stalled:  # without any answer, a start would most likely stall the members again
             self._start_joiners(run)
 
     def _have_quorum_alone(self, run: Run, tests: dict[str, majority.WriteTest]) -> bool:
@@ -149,7 +150,7 @@ class StepBack:
 
     def restore_quorum(self, run: Run) -> None:
         """Start the stopped nodes if the others have lost quorum in the rollback, and have no newer file."""
-        tests = try_writes(run, self.members, 0)
+        tests = try_writes(run, self.members, STALL_S, is_after_stop=True)
         can_write = any(test["can_write"] for test in tests.values())
         if not tests or can_write or majority.has_quorum_alone(self.before, tests):
             return

@@ -185,6 +185,22 @@ def test_the_stop_helps_although_it_leaves_the_members_pmxcfs_waiting():
         assert is_stopped(world) and not world.nodes.waiting_pmxcfs
 
 
+def test_a_console_asks_a_member_again_whose_login_has_failed_after_the_stop():
+    with open_lossy_return() as world:
+        world.nodes.waiting_pmxcfs.add("pve2")
+        called = []
+
+        def fail_first_login(function):
+            called.append(function)
+            world.nodes.returns.pop(("corosync.try_write", "pve2"), None)
+            if STEP_BACK in called and called[called.index(STEP_BACK) :].count("corosync.try_write") < 3:
+                world.nodes.returns["corosync.try_write", "pve2"] = "timed out"
+
+        world.before_call = fail_first_login
+        assert "stepped-back" in list_codes(rejoin(world))
+        assert is_stopped(world) and not world.nodes.waiting_pmxcfs
+
+
 def silence_members(world, is_busy=False):
     """No member answers the test write in time, and pve3's Corosync may answer no query either."""
     world.nodes.returns |= {("corosync.try_write", name): "timed out" for name in MAJORITY}

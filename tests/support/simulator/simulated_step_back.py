@@ -57,7 +57,7 @@ class StepBackFunctions:
         seconds, stops = test["seconds"], test.get("stops")
         claim = self.run_on_node(name, step_back.claim_stop, stops, seconds) if stops else {}
         if test.get("is_after_stop"):
-            self.waiting_pmxcfs.clear()
+            self.waiting_pmxcfs.discard(name)
         return claim | self._try_write(name, seconds, test.get("due_s"))
 
     def corosync_begin_write(self, name):

@@ -15,8 +15,9 @@ def programs(tmp_path, monkeypatch):
     """``{command line: exit code or output}``; ``programs[None]`` lists the lines that have run."""
     answers = {None: []}
 
-    def run(argv, timeout=None, data=None):
+    def run(argv, timeout=None, data=None, kill=True):
         line = " ".join(map(str, argv))
+        assert kill == ("cpg_join" not in line)
         answers[None].append(line)
         answer = next((answers[key] for key in answers if key and line.startswith(key)), "")
         answer = answer.pop(0) if isinstance(answer, list) else answer
