@@ -104,6 +104,11 @@ def private(text: str) -> bool:
     return any(address in network for network in PRIVATE)
 
 
+def is_private_ip(text: Any) -> bool:
+    """Tell whether a text is a private IP address; False for a host name, which :func:`private` refuses."""
+    return parse(text) is not None and private(text)
+
+
 def network(text: str) -> str:
     """Return the subnet of an ``address/prefix`` text, "" for what is none."""
     parsed = interface(text)

@@ -130,7 +130,7 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
     is_first = current[node] == (end or current[node]) != wanted[node]
     usual = {name: firewall_access.find_end(data, name) or at for name, at in current.items()}
     joins_others = not end and any(
-        wanted.get(name) == at and not _is_private(at) for name, at in usual.items()
+        wanted.get(name) == at and not ip.is_private_ip(at) for name, at in usual.items()
     )
     if _is_lasting(wanted[node], None if joins_others else usual[node], data, pillar):
         old, new = (_find_subnet(addresses[node], own_addresses) for addresses in (current, wanted))
@@ -202,7 +202,7 @@ def _is_lasting(address: str, origin: str | None, data: bytes, pillar: Any) -> b
     end = firewall_access.find_end(data, node)
     if address == end:
         return True
-    if origin and _is_private(origin) and not _is_private(address):
+    if origin and ip.is_private_ip(origin) and not ip.is_private_ip(address):
         return False
     config = _parse_config(pillar)
     if not config or config.default_layout == commands.FAILOVER:
@@ -213,10 +213,6 @@ def _is_lasting(address: str, origin: str | None, data: bytes, pillar: Any) -> b
     if all(other.primary_addresses.get(node) != end for other in config.layouts.values()):
         return not (end and firewall_access.is_substitute(data, layout.primary_addresses.values()))
     return ip.private(address) and all(link.addresses.get(node) != end for link in layout.links.values())
-
-
-def _is_private(address: str) -> bool:
-    return ip.parse(address) is not None and ip.private(address)
 
 
 def _parse_config(pillar: Any) -> ClusterConfig | None:

@@ -126,7 +126,7 @@ class Removal(MasterChange):
             if number in cluster.links and not all(map(addresses.parse, ends.values())):
                 ends = cluster.links[number].addresses  # corosync.conf has host names
             exposed = []
-            if not all(addresses.parse(at) and addresses.private(at) for at in ends.values()):
+            if not all(map(addresses.is_private_ip, ends.values())):
                 minions = [cluster.get_minion(node.name) for node in nodes]
                 states = self.call_nodes(dict, "pve_firewall.state", minions=minions)
                 exposed = [minion for minion, state in states.items() if not state.get("has_other_firewall")]

@@ -60,10 +60,10 @@ class NamePlaces:
         address does not: it is a failback, although the pillar still names ``degraded``. Any other move
         counts if the layout leaves the name's network (``left``).
         """
-        if self.layout == FAILOVER or not _is_private(new):
+        if self.layout == FAILOVER or not ip.is_private_ip(new):
             return True
         # A derived layout starts from what runs, and the cluster may not have reached ``degraded`` yet.
-        may_leave_another = self.layout.startswith(PREFIX) and _is_private(old)
+        may_leave_another = self.layout.startswith(PREFIX) and ip.is_private_ip(old)
         is_failback = self.home == FAILOVER and not may_leave_another
         return old in self.left and not is_failback
 
@@ -76,7 +76,7 @@ class NamePlaces:
         """
         is_emergency = self.layout == FAILOVER or self.layout.startswith(PREFIX)
         is_failback = self.home in (self.layout, FAILOVER) and not is_emergency
-        if not is_failback and not all(map(_is_private, self.wanted.values())):
+        if not is_failback and not all(map(ip.is_private_ip, self.wanted.values())):
             return False
         return _has_address(row, self.wanted.values())
 
@@ -104,13 +104,9 @@ class NamePlaces:
             return False
         is_edited = row["layout"] == self.layout != FAILOVER and not _has_address(row, self.reserved)
         # Release 0.15.0 took a failback off ``degraded`` for a failover, and recorded the public addresses.
-        was_private = all(map(_is_private, (row.get("addresses") or {}).values()))
+        was_private = all(map(ip.is_private_ip, (row.get("addresses") or {}).values()))
         is_reversed = row["layout"] == FAILOVER != self.layout and not was_private
         return is_edited or is_reversed or not _has_address(row, self.listed)
-
-
-def _is_private(address: str) -> bool:
-    return ip.parse(address) is not None and ip.private(address)
 
 
 def _has_address(row: dict, addresses: Collection[str]) -> bool:
