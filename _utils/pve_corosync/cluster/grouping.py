@@ -40,18 +40,13 @@ def get_cluster_name(node: Node) -> str | None:
     return node.cluster_name or node.conf.cluster_name
 
 
-def _list_addresses(viewer: Node, name: str) -> set[str]:
-    """Return the link addresses of the node ``name``, from ``viewer``'s daemon or else its corosync.conf."""
-    return {link[name] for link in (viewer.running or viewer.configured).values() if name in link}
-
-
 def _is_connected(viewer: Node, node: Node) -> bool:
     """Return whether ``viewer`` has a connected link to a member with the name of ``node``."""
     return any(viewer.links.get(node.name, {}).values())
 
 
 def _knows(viewer: Node, node: Node) -> bool:
-    own = _list_addresses(node, node.name)
+    own = set(node.list_ends(node.name))
     return any(own.intersection(link.values()) for link in (viewer.running or viewer.configured).values())
 
 
@@ -69,7 +64,7 @@ def _is_missing(viewer: Node, node: Node) -> bool:
 
     The name must match, and also the Corosync key or an address.
     """
-    listed = _list_addresses(viewer, node.name)
+    listed = set(viewer.list_ends(node.name))
     if not listed or _is_connected(viewer, node):
         return False
     return _share_key(viewer, node) or _knows(viewer, node) or not listed.isdisjoint(node.own)

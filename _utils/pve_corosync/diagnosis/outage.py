@@ -483,7 +483,7 @@ def _advise_new_addresses(diagnosis: Diagnosis) -> str | None:
     nodes = []
     for name, node in sorted(_find_detached(diagnosis).items()):
         in_pillar = {addresses.get(name) for addresses in diagnosis.layout.networks.values()}
-        if any(map(node.lacks, in_pillar.intersection(_list_link_addresses(node)))):
+        if any(map(node.lacks, in_pillar.intersection(node.list_ends(node.name)))):
             nodes.append(name)
     return format_message("detached/address", nodes=nodes) if nodes else None
 
@@ -493,7 +493,7 @@ def _advise_cable_check(diagnosis: Diagnosis) -> str | None:
     places = {
         format_message("detached/interface", interface=node.own[address][0], node=name)
         for name, node in _find_detached(diagnosis).items()
-        for address in _list_link_addresses(node)
+        for address in node.list_ends(node.name)
         if is_unplugged(node, address)
     }
     return format_message("detached/carrier", places=sorted(places)) if places else None
@@ -502,7 +502,7 @@ def _advise_cable_check(diagnosis: Diagnosis) -> str | None:
 def _list_readdressed(diagnosis: Diagnosis) -> list[str]:
     """Return the detached nodes whose interfaces lack an address that their corosync.conf gives them."""
     detached = _find_detached(diagnosis)
-    return [name for name, node in detached.items() if any(map(node.lacks, _list_link_addresses(node)))]
+    return [name for name, node in detached.items() if any(map(node.lacks, node.list_ends(node.name)))]
 
 
 def _find_detached(diagnosis: Diagnosis) -> dict[str, Node]:
@@ -511,9 +511,5 @@ def _find_detached(diagnosis: Diagnosis) -> dict[str, Node]:
     return {
         name: node
         for name, node in nodes.items()
-        if all(node.lacks(address) or is_unplugged(node, address) for address in _list_link_addresses(node))
+        if all(node.lacks(address) or is_unplugged(node, address) for address in node.list_ends(node.name))
     }
-
-
-def _list_link_addresses(node: Node) -> list[str]:
-    return [row[node.name] for row in (node.running or node.configured).values() if node.name in row]
