@@ -270,7 +270,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
             replaced = datacenter.map_replaced_subnets(text, record)
             facts |= {"replaced": sorted(replaced), "replaced_for": replaced}
             if noted_move.FILE in self.sim.daemons[name].disk:
-                seen = (texts.get(CLUSTER_FW) or "").encode("latin-1"), self.published()
+                listed = self.sim.daemons[name].votes  # a removed node is not in .members
+                published = {node: at for node, at in self.published().items() if node in listed}
+                seen = (texts.get(CLUSTER_FW) or "").encode("latin-1"), published
                 facts["lacks_access_entries"] = self.run_on_node(name, noted_move.lacks_entries, *seen)
             facts["open_subnet"] = self.find_open_subnet(name)
         if name in self.sim.daemons:

@@ -582,7 +582,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         """What ``/etc/pve/.members`` has on a node, which is in that group."""
         group = self.find_partition(name) if group is None else group
         me, names = self.daemons[name], self.names()
-        if me.local_mode or me.starts == me.starts_before_pmxcfs and not me.runs:
+        if me.local_mode or not me.cluster or me.starts == me.starts_before_pmxcfs and not me.runs:
             return {"nodename": name, "version": 0, "cluster": None, "nodelist": {}}
         cluster = {"name": me.cluster_name, "version": me.version, "nodes": len(me.votes)}
         me.missed = {n: old for n, old in me.missed.items() if n in me.lost or n not in group}
