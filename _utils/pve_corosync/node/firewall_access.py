@@ -265,6 +265,19 @@ def release_expired_entries(pillar: Any = None) -> None:
         firewall_files.edit_cluster_fw(lambda old: firewall_access.drop_strangers(old, known), WRITE_TIMEOUT)
 
 
+def release_removed_node(gone: set[str]) -> bool:
+    """Take a removed node and its addresses out of a failover's entries; return whether it had any."""
+    published = _read_state()[1]
+
+    def edit(data: bytes) -> bytes:
+        entries = firewall_access.read_entries(data)
+        data = firewall_access.release(data, set().union(*entries.values()) - published.keys())
+        unused = gone.difference(published.values())
+        return firewall_access.drop_strangers(data, {*filter(ip.parse, entries)} - unused)
+
+    return bool(published) and firewall_files.edit_cluster_fw(edit, WRITE_TIMEOUT)
+
+
 def release_entries(nodes: list[str]) -> None:
     """Remove nodes from the entries that a failover has added to cluster.fw to preserve access.
 

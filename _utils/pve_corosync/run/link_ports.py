@@ -56,14 +56,13 @@ def close_ports(run: Run, nodes: Sequence[str]) -> bool:
     return bool(closed)
 
 
-def dismiss_node(run: Run, node: str, members: list[Node]) -> None:
+def dismiss_node(run: Run, node: str, members: list[str]) -> None:
     """Close the members' firewalls to a removed node, whose addresses the hoster may give to others."""
-    nodes = [member.name for member in members if member.manages_firewall]
     peers = [row[node] for row in run.request.config.networks.values() if node in row]
     if not peers:
         return
     begun = run.backend.elapsed()
-    answers, failures = run.ask(nodes, "pve_firewall.dismiss", {"peers": peers}, TIMEOUT_S)
+    answers, failures = run.ask(members, "pve_firewall.dismiss", {"peers": peers}, TIMEOUT_S)
     for name, error in failures.items():
         words = {"error": error, "removed": node, "minion": run.request.minions[name]}
         run.add_findings(found("firewall-missing", "removed", nodes=[name], words=words))

@@ -83,6 +83,23 @@ def test_a_removal_closes_the_firewall_to_the_addresses_of_the_node(design_world
     assert [*map(list_admitted, THREE)] == [{True}, {True}, {False}]
 
 
+@pytest.mark.slow
+def test_a_removal_during_a_failover_takes_the_node_out_of_its_entries(design_world):
+    world = design_world("guide/3/generated")
+    world.nodes.cluster_fw = "[OPTIONS]\nenable: 1\n"
+    assert world.type("salt-run corosync.failover degraded")[0]["retcode"] == 0
+    world.power_off("pve3")
+    world.settle()
+
+    def list_admitted():
+        public = {name: row["addresses"]["public"] for name, row in world.pillar["nodes"].items()}
+        return [name for name in THREE if world.sim.admits_ssh(public[name], "pve1")]
+
+    assert list_admitted() == [*THREE]
+    assert world.type("salt-run corosync.remove pve3")[0]["retcode"] == 0
+    assert list_admitted() == [*THREE[:2]] and "pve3" not in world.nodes.cluster_fw
+
+
 @BACKENDS
 def test_the_address_of_a_member_is_never_dismissed(world, cluster_fw):
     world.nodes.cluster_fw = cluster_fw
