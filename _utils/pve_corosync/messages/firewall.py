@@ -12,7 +12,7 @@ firewall-missing | Corosync has a link on a public network, and its ports on {no
 firewall-missing/failed | Corosync has a link on a public network, and its ports on {nodes:and} could not be closed to others: {error}
     -> on {nodes:and}, install nftables if it is missing, then type: salt-call --local pve_firewall.close_ports
 firewall-missing/removed | the firewall on {nodes:and} may still admit the addresses of {removed}: {error}
-    -> delete {removed} from the pillar, then: salt {minion} state.apply corosync.firewall
+    -> keep {removed} in the pillar for now, and repeat this command
 mail-subject/unencrypted | a public link is not encrypted
 mail-subject/ports | {cluster}: Corosync's ports are open to everyone
 node-dismissed | close the firewall to the addresses of {node}

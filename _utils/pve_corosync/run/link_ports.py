@@ -64,7 +64,7 @@ def dismiss_node(run: Run, node: str, members: list[str]) -> None:
     begun = run.backend.elapsed()
     answers, failures = run.ask(members, "pve_firewall.dismiss", {"peers": peers}, TIMEOUT_S)
     for name, error in failures.items():
-        words = {"error": error, "removed": node, "minion": run.request.minions[name]}
+        words = {"error": error, "removed": node}
         run.add_findings(found("firewall-missing", "removed", nodes=[name], words=words))
     if closed := [name for name, answer in answers.items() if answer["changed"]]:
         run.note_act(run.add_row(format_message("node-dismissed", node=node), closed, {}, begun))

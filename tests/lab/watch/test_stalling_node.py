@@ -1,7 +1,5 @@
 """A failover connects a node over a cable that turns lossy: the run stops that node, and rolls back."""
 
-import json
-
 import pytest
 from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.run.backend import encode_request
@@ -40,15 +38,14 @@ def test_the_write_after_a_stop_synchronizes_every_pmxcfs_unless_its_own_is_paus
     lab.reset()
     request = encode_request(seconds=6, is_after_stop=True)["request"]
 
-    def try_write():
-        words = ["salt-call", "--local", "--out=json", "corosync.try_write", request]
-        return json.loads(lab.exec("pve1", words).stdout)
+    def can_write():  # salt-call would hang at its start on a paused pmxcfs
+        return lab.call("-t", "60", "pve1", "corosync.try_write", request)["pve1"]["can_write"]
 
     def count(node, text):
         return lab.exec(node, ["journalctl", "--unit=pve-cluster"]).stdout.count(f"[dcdb] notice: {text}")
 
     before = {node: count(node, "received all states") for node in lab.nodes}
-    assert try_write() == {"local": {"can_write": True}}
+    assert can_write()
     wait_for(lambda: all(count(node, "received all states") > before[node] for node in before), 10)
     assert lab.exec("pve2", ["corosync-cpgtool", "-d", ","]).stdout.count("pve_dcdb_v1") == len(lab.nodes)
 
@@ -56,7 +53,7 @@ def test_the_write_after_a_stop_synchronizes_every_pmxcfs_unless_its_own_is_paus
     send = ["systemctl", "kill", "--kill-whom=main", "pve-cluster", "--signal"]
     lab.exec("pve1", [*send, "STOP"], check=True)
     try:
-        assert not try_write()["local"]["can_write"]
+        assert not can_write()
         assert count("pve2", "members") == changes
     finally:
         lab.exec("pve1", [*send, "CONT"], check=True)

@@ -95,7 +95,11 @@ def test_a_removal_during_a_failover_takes_the_node_out_of_its_entries(design_wo
         public = {name: row["addresses"]["public"] for name, row in world.pillar["nodes"].items()}
         return [name for name in THREE if world.sim.admits_ssh(public[name], "pve1")]
 
-    assert list_admitted() == [*THREE]
+    world.nodes.returns |= {("pve_firewall.dismiss", name): "timed out" for name in THREE}
+    findings = world.type("salt-run corosync.remove pve3")[0]["findings"]
+    assert "firewall-missing" in [item["code"] for item in findings] and list_admitted() == [*THREE]
+
+    world.nodes.returns.clear()
     assert world.type("salt-run corosync.remove pve3")[0]["retcode"] == 0
     assert list_admitted() == [*THREE[:2]] and "pve3" not in world.nodes.cluster_fw
 
