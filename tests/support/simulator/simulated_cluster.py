@@ -323,6 +323,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
         self.clock = begun + (takes if len(answers) == len(nodes) else patience)
         return answers
 
+    def pve_firewall_dismiss(self, name, peers):
+        return {"changed": self.run_on_node(name, firewall_access.release_removed_node, {*peers})}
+
     def pve_firewall_restore_access(self, name):
         return self.run_on_node(name, firewall_access.restore_entries)
 
