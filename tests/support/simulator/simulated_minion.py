@@ -103,7 +103,8 @@ class Minion(Mapping):
         return len(load_folder("_modules")[1])
 
     def is_simulated(self, function):
-        if function == "pve_firewall.admit" and self.backend.sim.has_firewall_rules(self.name):
+        changes_rules = function in ("pve_firewall.admit", "pve_firewall.dismiss")
+        if changes_rules and self.backend.sim.has_firewall_rules(self.name):
             return False
         if function == "pve_firewall.close_ports" and self.backend.sim.exposed:
             return False
