@@ -65,7 +65,7 @@ def _does_write_pass(end: float, is_after_stop: bool) -> bool:
         if _can_write(LOOK_S):
             return True
         process_group.drop_departed_nodes(QUERY_S)
-    if is_after_stop:  # Corosync has had the time for its new membership, so only pmxcfs can still wait
+    if is_after_stop:  # not sooner: a write also hangs while Corosync forms its new membership
         process_group.restart_synchronization(QUERY_S)
     return _can_write(max(LAST_WRITE_S, end - time.monotonic()))
 
