@@ -3,7 +3,7 @@
 import math
 
 import pytest
-from pve_corosync.fleet import measurement
+from pve_corosync.fleet import overview
 
 from tests.support.incidents.rules import find_routes
 
@@ -235,7 +235,7 @@ def test_free_echoes_show_loss_behind_closed_test_ports(design_world, percent):
 
 
 def test_a_fleet_without_time_to_measure_still_sees_hanging_writes(design_world, monkeypatch):
-    monkeypatch.setattr(measurement, "BUDGET_S", 0)
+    monkeypatch.setattr(overview, "BUDGET_S", 0)
     world = design_world("guide/2/generated")
     assert run(world, "fleet")["clusters"][0]["kind"] == "healthy", "its echoes leave no doubt"
     drop_echoes(world.sim, "private")
@@ -289,7 +289,7 @@ def test_a_member_whose_reads_hang_times_a_write_too(design_world, fault, kind):
 
 
 def test_a_fleet_without_time_to_measure_distinguishes_limited_echoes_from_loss(design_world, monkeypatch):
-    monkeypatch.setattr(measurement, "BUDGET_S", 0)
+    monkeypatch.setattr(overview, "BUDGET_S", 0)
     world = design_world("recommended/2/generated")
     world.sim.limit_echoes("ring0")
     assert run(world, "fleet")["clusters"][0]["kind"] == "unverified"
