@@ -136,9 +136,8 @@ class ManagedCluster(MasterRunBackend):
         cluster, findings = self.observe(answers)
         if late:
             command = commands.salt([self.minions[name] for name in sorted(late)], "status.loadavg")
-            findings.append(
-                found("node-slow", nodes=sorted(late), seconds=max(late.values()), command=command)
-            )
+            slowest_s = max(late.values())
+            findings.append(found("node-slow", nodes=sorted(late), seconds=slowest_s, command=command))
         return cluster, findings
 
     def observe(self, answers: dict[str, dict]) -> tuple[Cluster, list[Finding]]:

@@ -1,7 +1,5 @@
 """The exit codes of the runner's functions."""
 
-from __future__ import annotations
-
 #: The exit code of a function that has succeeded.
 OK = 0
 FAILED = 1

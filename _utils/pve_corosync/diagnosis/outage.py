@@ -348,10 +348,9 @@ def _advise_on_unreachable(diagnosis: Diagnosis) -> tuple[str, Command]:
     A node that is still a Corosync member with a connected link is running, so the advice warns against
     rebooting it. Any other node may be powered off.
     """
-    cluster = diagnosis.topology.cluster
     ids = set[int]().union(*(node.members for node in diagnosis.nodes.values()))
     members = [name for name in diagnosis.unreachable if diagnosis.layout.nodes[name].nodeid in ids]
-    running = [name for name in members if cluster.may_run(name)]
+    running = [name for name in members if diagnosis.topology.cluster.may_run(name)]
     if unknown := [name for name in diagnosis.unreachable if name not in running]:
         key = "blocked/runs-all" if diagnosis.on_node else "blocked/runs"
         notes = [format_message(key, nodes=diagnosis.unreachable)]

@@ -142,7 +142,6 @@ class HighstateRun(NodeRun):
             self._report_warnings()
         report = super().final_report()
         if has_failed_midway(report) and not self.degraded and not self.request.console.over_ssh:
-            verdict.attach_fault(
-                report, self.request, complete_facts(self.request, self.backend, self.observed)
-            )
+            measured = complete_facts(self.request, self.backend, self.observed)
+            verdict.attach_fault(report, self.request, measured)
         return report

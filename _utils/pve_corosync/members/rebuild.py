@@ -321,7 +321,6 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     :param new_keys: Whether the node has new keys. If so, its services are reloaded even if its certificate
         needs no update.
     """
-    request = run.request
     settings = run.settings
     _release_join_lock(run, node)
     if problems := publish_addresses(run, run.backend.gather()[0], [node]):
@@ -330,7 +329,7 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     wait = settings["certs_timeout"] + 5
     options = {"reload": False}  # the loop below reloads the services
     new_keys = run.run_on_node(node, text, "pve_certs.update", options, wait)["changed"] or new_keys
-    for name in request.nodes:
+    for name in run.request.nodes:
         kwargs = {"always": name == node and new_keys}
         text = format_message("reload-services/node", node=name)
         run.run_on_node(name, text, "corosync.refresh_services", kwargs, settings["services_timeout"])

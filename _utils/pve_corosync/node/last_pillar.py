@@ -34,6 +34,5 @@ def load() -> dict[str, Any]:
 
 def save(pillar: dict, digest: str) -> None:
     """Store a pillar on this node, with its ``digest``, which shows whether a later pillar differs."""
-    files.write_json(
-        files.path(PATH), {"format": FORMAT, "since": time.time(), "digest": digest, "pillar": pillar}
-    )
+    record = {"format": FORMAT, "since": time.time(), "digest": digest, "pillar": pillar}
+    files.write_json(files.path(PATH), record)

@@ -149,9 +149,8 @@ def end_orphans(test: bool = False) -> tuple[list[Stall], list[Stall]]:
         if sample.transfer["job"] and find_owner(sample.transfer["guest"]) == host
     }
     others = {process: sample for process, sample in samples.items() if process not in orphans}
-    for process, stall in _examine_samples(others, transfers.find_imports).items():
-        if is_orphaned_import(stall):
-            orphans[process] = stall
+    stalls = _examine_samples(others, transfers.find_imports)
+    orphans |= {process: stall for process, stall in stalls.items() if is_orphaned_import(stall)}
     return _end_transfers(orphans, test)
 
 

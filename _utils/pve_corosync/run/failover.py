@@ -384,9 +384,8 @@ class FailoverRun:
         :returns: The outcome of the failed phase, with the result of the rollback added to its report.
         """
         cause = make_failure_finding(self.guard)["text"]
-        self.screen.show_line(
-            format_message("going-back", target=rollback.describe_target(target), cause=cause)
-        )
+        line = format_message("going-back", target=rollback.describe_target(target), cause=cause)
+        self.screen.show_line(line)
         given = replace(
             self._build_input(back=False, is_rollback=True),
             request=rollback.build_rollback_request(self.request, target),

@@ -36,8 +36,7 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
     reports = merge_outcomes(outcomes)
     rows = [summarize_phase(key, report) for key, report in reports.items()]
     failed = next((key for key, report in reports.items() if report["retcode"]), "")
-    last = list(reports)[-1]
-    decisive = reports[failed or last]
+    decisive = reports[failed or list(reports)[-1]]
     report = cast(Report, {key: value for key, value in decisive.items() if key in INHERITED_KEYS})
     if failed:
         report |= {"failed": phases.PHASES[failed], "again": command}

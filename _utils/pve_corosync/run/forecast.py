@@ -115,12 +115,11 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
 
 def _forecast_primary(run: Run, observed: Cluster, movers: list[str]) -> tuple[str, list[Finding]]:
     request = run.request
-    layout = request.layout
     call = describe_name_move(request) | {"test": True}
     names, unknown = run.ask(request.nodes, "pve_node.names", call)
     parts = []
     if hosts := [name for name, row in names.items() if row["changed"]]:
-        parts.append(format_message("forecast/hosts", network=layout.primary, nodes=hosts))
+        parts.append(format_message("forecast/hosts", network=request.layout.primary, nodes=hosts))
     parts += phases.describe_access(names)
     if movers:
         parts.append(format_message("forecast/publish", nodes=movers))
@@ -137,9 +136,8 @@ def _forecast_primary(run: Run, observed: Cluster, movers: list[str]) -> tuple[s
 
 def _forecast_certificates(run: Run) -> tuple[list[str], str]:
     """Return the nodes that would serve another certificate, and a description of what the phase would do."""
-    layout = run.request.layout
     answers, unknown = run.ask(run.request.nodes, "pve_certs.facts")
-    wanted = layout.primary_addresses
+    wanted = run.request.layout.primary_addresses
     outdated = [name for name, row in answers.items() if certificates.is_outdated(row, wanted[name])]
     replaced = [name for name in outdated if is_replaced(run.request, name, answers[name], wanted[name])]
     shown = [name for name in replaced if certificates.is_shown(answers[name])]

@@ -60,9 +60,8 @@ def probe(
         # links. So measure their packet loss now.
         observed = complete_facts(request, run.backend, observed, Purpose.CHANGE)
     plan = plan_request(request, observed)
-    run.add_findings(
-        *(item for item in plan.findings if item["code"] in ("route-elsewhere", "mtu-too-large"))
-    )
+    path_faults = [item for item in plan.findings if item["code"] in ("route-elsewhere", "mtu-too-large")]
+    run.add_findings(*path_faults)
     links = fresh(layout, observed, plan.steps, request.excluded)
     links |= dead(layout, observed, request.excluded, links.values())
     run.report["links"] = {key: link.to_dict() for key, link in links.items()}

@@ -254,8 +254,7 @@ class Rollback:
 
         :param answers: ``{node: return event}`` of ``corosync.finish``, which starts the countdown.
         """
-        request = self.run.request
-        responded = [name for name in request.nodes if name in answers]
+        responded = [name for name in self.run.request.nodes if name in answers]
         failures = phases.values(responded, answers)[1]
         return [make_not_ready_finding(name, text) for name, text in failures.items()]
 

@@ -71,9 +71,8 @@ class StepCall:
         """
         backend = self.backend
         settings = backend.settings
-        number = self.step.number
         call = {"txn": self.txn, "step": self.step.to_dict(), "writer": self.writer, "phase": self.phase}
-        poll = {"txn": self.txn, "number": number, "phase": self.phase}
+        poll = {"txn": self.txn, "number": self.step.number, "phase": self.phase}
         self.may_give_up = bool(is_hopeless)
         poll_wait = FIRST_POLL_WAIT_S if is_hopeless else POLL_WAIT_S
         wait = compute_step_timeout(self.step, settings)

@@ -42,9 +42,8 @@ def list_restrictions(listing: str, cluster_fw: bytes) -> list[Restriction]:
         restrictions.append(Restriction(service="corosync", sources=_list_peers(table)))
     for rules in (table, firewall_additions.read_cluster_fw(cluster_fw)):
         if rules and rules["close_ssh"]:
-            restrictions.append(
-                Restriction(service="ssh", sources=[*_list_peers(rules), *rules["management"]])
-            )
+            sources = [*_list_peers(rules), *rules["management"]]
+            restrictions.append(Restriction(service="ssh", sources=sources))
     return restrictions
 
 

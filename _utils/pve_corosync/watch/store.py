@@ -235,9 +235,8 @@ class WatchStore:
         return replace(state, said=event)
 
     def fire(self, tag: str, data: dict) -> None:
-        self.master.fire(
-            {"cluster": self.name, "time": time.time()} | data, f"corosync/{self.name}/watch/{tag}"
-        )
+        event = {"cluster": self.name, "time": time.time()} | data
+        self.master.fire(event, f"corosync/{self.name}/watch/{tag}")
 
     def _path(self, name: str) -> str:
         return os.path.join(self.folder, name)
