@@ -173,8 +173,8 @@ def _name_what_is_left(
         else:
             qdevice.remove_leftovers(run, others, cluster)
     run.add_findings(*revoke_old_keys(run, node, member, joined=False))
-    if node in run.request.layout.nodes and not _is_reinstalled(node, cluster):
-        dismiss_node(run, node, others)
+    is_gone = node in run.request.layout.nodes and not _is_reinstalled(node, cluster)
+    if is_gone and dismiss_node(run, node, others):  # a second try needs the node's addresses in the pillar
         run.add_findings(found("remove-in-pillar", node=node))
     key = "take-out/no-member" if result == "already" else "take-out/done"
     return run.ends(result, format_message(key, node=node, others=others))

@@ -267,7 +267,8 @@ def release_expired_entries(pillar: Any = None) -> None:
 
 def release_removed_node(gone: set[str]) -> bool:
     """Take a removed node and its addresses out of a failover's entries; return whether it had any."""
-    published = _read_state()[1]
+    if not (published := _read_state()[1]):
+        raise files.Failed("/etc/pve does not list the cluster's nodes now")
 
     def edit(data: bytes) -> bytes:
         entries = firewall_access.read_entries(data)
@@ -275,7 +276,7 @@ def release_removed_node(gone: set[str]) -> bool:
         unused = gone.difference(published.values())
         return firewall_access.drop_strangers(data, {*filter(ip.parse, entries)} - unused)
 
-    return bool(published) and firewall_files.edit_cluster_fw(edit, WRITE_TIMEOUT)
+    return firewall_files.edit_cluster_fw(edit, WRITE_TIMEOUT)
 
 
 def release_entries(nodes: list[str]) -> None:

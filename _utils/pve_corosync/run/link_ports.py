@@ -56,11 +56,14 @@ def close_ports(run: Run, nodes: Sequence[str]) -> bool:
     return bool(closed)
 
 
-def dismiss_node(run: Run, node: str, members: list[str]) -> None:
-    """Close the members' firewalls to a removed node, whose addresses the hoster may give to others."""
+def dismiss_node(run: Run, node: str, members: list[str]) -> bool:
+    """Close the members' firewalls to a removed node; return whether that has succeeded on all of them.
+
+    The hoster may give the node's addresses to another customer.
+    """
     peers = [row[node] for row in run.request.config.networks.values() if node in row]
     if not peers:
-        return
+        return True
     begun = run.backend.elapsed()
     answers, failures = run.ask(members, "pve_firewall.dismiss", {"peers": peers}, TIMEOUT_S)
     for name, error in failures.items():
@@ -68,6 +71,7 @@ def dismiss_node(run: Run, node: str, members: list[str]) -> None:
         run.add_findings(found("firewall-missing", "removed", nodes=[name], words=words))
     if closed := [name for name, answer in answers.items() if answer["changed"]]:
         run.note_act(run.add_row(format_message("node-dismissed", node=node), closed, {}, begun))
+    return not failures
 
 
 def open_firewall(run: Run, targets: list[Node], call: dict, text: str) -> None:

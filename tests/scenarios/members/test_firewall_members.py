@@ -2,8 +2,10 @@
 
 import copy
 import json
+from unittest import mock
 
 import pytest
+from pve_corosync.node import etc_pve_client, firewall_access
 
 from tests.support.incidents.world import open_plain_world
 from tests.support.simulator import simulation
@@ -84,7 +86,8 @@ def test_a_removal_closes_the_firewall_to_the_addresses_of_the_node(design_world
 
 
 @pytest.mark.slow
-def test_a_removal_during_a_failover_takes_the_node_out_of_its_entries(design_world):
+@pytest.mark.parametrize("fault", ["silent minions", "silent pmxcfs"])
+def test_a_removal_during_a_failover_takes_the_node_out_of_its_entries(design_world, monkeypatch, fault):
     world = design_world("guide/3/generated")
     world.nodes.cluster_fw = "[OPTIONS]\nenable: 1\n"
     assert world.type("salt-run corosync.failover degraded")[0]["retcode"] == 0
@@ -95,12 +98,23 @@ def test_a_removal_during_a_failover_takes_the_node_out_of_its_entries(design_wo
         public = {name: row["addresses"]["public"] for name, row in world.pillar["nodes"].items()}
         return [name for name in THREE if world.sim.admits_ssh(public[name], "pve1")]
 
-    world.nodes.returns |= {("pve_firewall.dismiss", name): "timed out" for name in THREE}
-    findings = world.type("salt-run corosync.remove pve3")[0]["findings"]
-    assert "firewall-missing" in [item["code"] for item in findings] and list_admitted() == [*THREE]
+    def remove():
+        report = world.type("salt-run corosync.remove pve3")[0]
+        assert report["retcode"] == 0
+        return {item["code"] for item in report["findings"]} & {"firewall-missing", "remove-in-pillar"}
 
-    world.nodes.returns.clear()
-    assert world.type("salt-run corosync.remove pve3")[0]["retcode"] == 0
+    def release_without_pmxcfs(gone, release=firewall_access.release_removed_node):
+        with mock.patch.object(etc_pve_client, "read", side_effect=etc_pve_client.NoAnswer("/etc/pve hangs")):
+            return release(gone)
+
+    with monkeypatch.context() as patch:
+        if fault == "silent pmxcfs":
+            patch.setattr(firewall_access, "release_removed_node", release_without_pmxcfs)
+        else:
+            patch.setattr(world.nodes, "returns", {("pve_firewall.dismiss", name): "late" for name in THREE})
+        assert remove() == {"firewall-missing"} and list_admitted() == [*THREE]
+
+    assert remove() == {"remove-in-pillar"}
     assert list_admitted() == [*THREE[:2]] and "pve3" not in world.nodes.cluster_fw
 
 

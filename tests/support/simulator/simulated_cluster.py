@@ -324,7 +324,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
         return answers
 
     def pve_firewall_dismiss(self, name, peers):
-        return {"changed": self.run_on_node(name, firewall_access.release_removed_node, {*peers})}
+        return self.run_on_node(name, lambda: {"changed": firewall_access.release_removed_node({*peers})})
 
     def pve_firewall_restore_access(self, name):
         return self.run_on_node(name, firewall_access.restore_entries)
