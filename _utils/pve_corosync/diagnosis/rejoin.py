@@ -36,7 +36,8 @@ def choose_start_file(
 
     If some nodes have quorum, their common file is chosen, even if other nodes are unreachable. Otherwise the
     choice is the common file of the running daemons, or the newest file if no daemon runs. Without quorum,
-    the start is also unsafe if Corosync may be running on a node that has not answered.
+    the start is also unsafe if Corosync may be running on a node that has not answered. A node that the
+    chosen file does not list is no such danger: it was removed, though the pillar may still have it.
 
     No node may have a newer file than the chosen file. If the starting node's file differs, it is replaced
     before the start. The node's paths must be stable too, because a member on an unstable path would stall
@@ -49,16 +50,17 @@ def choose_start_file(
     others = {other: node for other, node in nodes.items() if other != name}
     running = {other: node for other, node in others.items() if node.runs}
     quorate = {other: node for other, node in running.items() if node.quorate}
+    file, problems = find_current_file(quorate or running, nodes)
+    listed = conf.parse(file.text).nodes() if file else peers
     obstacles = []
     if not quorate:
-        unreachable = [peer for peer in peers if peer not in others and cluster.may_run(peer)]
-        obstacles += [format_message("no-start-silent", node=peer) for peer in unreachable]
+        silent = [peer for peer in peers if peer in listed and peer not in others and cluster.may_run(peer)]
+        obstacles += [format_message("no-start-silent", node=peer) for peer in silent]
         obstacles += [
             format_message("no-start-unasked", node=other, state=node.corosync.get("state"))
             for other, node in others.items()
             if not node.runs and not node.is_stopped
         ]
-    file, problems = find_current_file(quorate or running, nodes)
     if file is None:
         return None, obstacles + problems
     doc = conf.parse(file.text)
