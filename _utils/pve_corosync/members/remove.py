@@ -152,8 +152,6 @@ def _name_missing_votes(run: Procedure, node: str, others: list[str], absent: li
     words = {"absent": absent}
     run.add_findings(found("remove-no-quorum", "still", severity="warning", nodes=others, words=words))
     run.add_findings(found("rebuild-old-key", "later", node=node))
-    if node in run.request.layout.nodes:
-        run.add_findings(found("remove-in-pillar", node=node))
     return run.ends("removed", format_message("take-out/local", node=node))
 
 

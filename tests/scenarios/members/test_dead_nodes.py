@@ -188,17 +188,26 @@ def test_no_removal_ends_the_quorum_of_pvecm_expected(member_site):
     assert site.quorate == ["pve1", "pve3"]
 
 
-def test_the_third_node_returns_between_the_two_removals(member_site):
+@pytest.mark.parametrize("is_forgotten_early", [False, True])
+def test_the_third_node_returns_between_the_two_removals(member_site, is_forgotten_early):
     site = member_site(3)
     site.lose("pve2", "pve3")
     site.pillar["skip"] = ["pve3"]
     report = site.succeed("salt-run corosync.remove pve2 force=remove-no-quorum")
-    site.forget(get_finding(report, "remove-in-pillar")["data"]["node"])
+    assert "remove-in-pillar" not in [item["code"] for item in report["findings"]]
+    if is_forgotten_early:
+        site.forget("pve2")
     site.pillar["skip"] = []
     site.world.boot("pve3")
     site.world.settle()
     for _ in range(3):
         site.world.follow(site.world.ask_status()["command"])
+    assert site.quorate == ["pve1", "pve3"]
+    if not is_forgotten_early:
+        assert "salt-run corosync.remove pve2" in get_finding(report, "rebuild-old-key")["remedy"]
+        report = site.succeed("salt-run corosync.remove pve2")
+        assert get_finding(report, "old-key-revoked")
+        site.forget(get_finding(report, "remove-in-pillar")["data"]["node"])
     assert site.quorate == ["pve1", "pve3"] and "pve2" not in site.sim.daemons["pve3"].cluster
     site.succeed(STATUS)
 
