@@ -85,9 +85,8 @@ class StepCall:
             self.idle = set()
             self.running = set()
             wait = max(0.1, min(POLL_WAIT_S + settings["gather_timeout"], end - polled_at))
-            self._call(
-                pending, "corosync.outcome", poll | {"wait": poll_wait}, wait, settings["answer_grace"]
-            )
+            question = poll | {"wait": poll_wait}
+            self._call(pending, "corosync.outcome", question, wait, settings["answer_grace"])
             if self.running:
                 self._report_once(format_message("still-at-work", nodes=sorted(self.running)))
             poll_wait = POLL_WAIT_S
