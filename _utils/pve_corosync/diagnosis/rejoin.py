@@ -36,8 +36,7 @@ def choose_start_file(
 
     If some nodes have quorum, their common file is chosen, even if other nodes are unreachable. Otherwise the
     choice is the common file of the running daemons, or the newest file if no daemon runs. Without quorum,
-    the start is also unsafe if Corosync may be running on a node that has not answered. A node that the
-    chosen file does not list is no such danger: it was removed, though the pillar may still have it.
+    the start is also unsafe if Corosync may be running on a node that has not answered, and was not removed.
 
     No node may have a newer file than the chosen file. If the starting node's file differs, it is replaced
     before the start. The node's paths must be stable too, because a member on an unstable path would stall
@@ -51,10 +50,10 @@ def choose_start_file(
     running = {other: node for other, node in others.items() if node.runs}
     quorate = {other: node for other, node in running.items() if node.quorate}
     file, problems = find_current_file(quorate or running, nodes)
-    listed = conf.parse(file.text).nodes() if file else peers
     obstacles = []
     if not quorate:
-        silent = [peer for peer in peers if peer in listed and peer not in others and cluster.may_run(peer)]
+        known = {*others, *_list_removed(nodes, file)} if file else others
+        silent = [peer for peer in peers if peer not in known and cluster.may_run(peer)]
         obstacles += [format_message("no-start-silent", node=peer) for peer in silent]
         obstacles += [
             format_message("no-start-unasked", node=other, state=node.corosync.get("state"))
@@ -82,6 +81,15 @@ def choose_start_file(
     ]
     obstacles += list_network_obstacles(cluster, name, layout)
     return (None, obstacles) if obstacles else (file, [])
+
+
+def _list_removed(nodes: dict[str, Node], file: Text) -> set[str]:
+    """Return the nodes that an older copy of corosync.conf lists, and this file does not.
+
+    A file with a single node shows no removal: it may have been cut down by hand to regain quorum.
+    """
+    older = [text.names for text in texts_of(nodes, "local", "cluster_file") if text.version < file.version]
+    return set[str]().union(*older) - file.names if len(file.names) > 1 else set()
 
 
 def list_network_obstacles(cluster: Cluster, name: str, layout: Layout) -> list[str]:

@@ -1,6 +1,7 @@
 """Dead nodes leave and others join, beside a QDevice and beside each other. No command costs quorum."""
 
 import pytest
+from pve_corosync import conf
 
 from tests.support.incidents.world import Killed
 from tests.support.simulator.member_site import get_finding, list_errors, read_command
@@ -210,6 +211,22 @@ def test_the_third_node_returns_between_the_two_removals(member_site, is_forgott
         site.forget(get_finding(report, "remove-in-pillar")["data"]["node"])
     assert site.quorate == ["pve1", "pve3"] and "pve2" not in site.sim.daemons["pve3"].cluster
     site.succeed(STATUS)
+
+
+@pytest.mark.parametrize(("count", "result"), [(3, "reached"), (2, "refused")])
+def test_a_start_ignores_a_removed_node_unless_the_file_was_cut_down_to_one(member_site, count, result):
+    site = member_site(count)
+    *others, silent = site.sim.daemons
+    site.lose(silent)
+    doc = conf.parse(site.sim.daemons["pve1"].local)
+    doc.remove_node(silent)
+    doc.set_version(doc.version + 1)
+    for daemon in map(site.sim.daemons.get, others):
+        daemon.start(doc.text)
+    site.sim.daemons["pve1"].runs = False
+    site.world.settle()
+
+    assert site.world.type("salt-call --local corosync.apply rejoin=True", ["pve1"])[0]["result"] == result
 
 
 def test_a_dead_node_is_removed_beside_a_reinstalled_one(member_site):
