@@ -89,7 +89,8 @@ def _list_removed(nodes: dict[str, Node], file: Text) -> set[str]:
     A file with a single node shows no removal: it may have been cut down by hand to regain quorum.
     """
     older = [text.names for text in texts_of(nodes, "local", "cluster_file") if text.version < file.version]
-    return set[str]().union(*older) - file.names if len(file.names) > 1 else set()
+    listed = {*conf.parse(file.text).nodes()}  # unlike ``names``, also a node that has only ``ring0_addr``
+    return set[str]().union(*older) - listed if len(listed) > 1 else set()
 
 
 def list_network_obstacles(cluster: Cluster, name: str, layout: Layout) -> list[str]:

@@ -19,9 +19,8 @@ def summarize_success(seconds: dict, rings: list[str], lost: dict[str, float]) -
     parts = []
     if lost:
         message_key = "reached/without" if len(lost) < 5 else "reached/many-without"
-        parts.append(
-            format_message(message_key, nodes=sorted(lost), count=len(lost), seconds=max(lost.values()))
-        )
+        longest_s = max(lost.values())
+        parts.append(format_message(message_key, nodes=sorted(lost), count=len(lost), seconds=longest_s))
     parts += [
         format_message(f"reached/{key}", s=seconds[key]) for key in ("quorate", "writable") if key in seconds
     ]
