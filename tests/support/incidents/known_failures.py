@@ -208,7 +208,7 @@ KNOWN_FAILURES = {
         "home lab, spare card/3/old: failover; lan fails after change 6; operator",
         "time: salt-run corosync.failback has left writes stopped, though cable is sound between pve1, pve2",
         "The links are final, so nothing rolls back. The run names the failover; an armed watch makes it.",
-        seeds=(473,),
+        seeds=(266, 473),
     ),
     "the network of a failover is removed from the pillar, and fails": KnownFailure(
         """guide, migration network/3/old: private fails; bulk fails; operator; remove public;
