@@ -121,7 +121,7 @@ KNOWN_FAILURES = {
         "progress: salt-call --local corosync.failover avoid-lan-via-ring0 was named, "
         "and is refused: node-silent",
         "Without this project's firewall rules, no console reaches its peers. Quorum stays.",
-        seeds=(8_000_074, 8_000_116, 8_000_129),
+        seeds=(8_000_074, 8_000_116, 8_000_128, 8_000_129),
     ),
     "work is announced beside an edit of the names, while a link is down": KnownFailure(
         """recommended, replication apart/2/generated: move_names cable unapplied; ring0 fails;
