@@ -326,13 +326,15 @@ def fresh(case: Diagnosis) -> Conclusion | None:
 
 
 def rejoining(case: Diagnosis) -> Conclusion | None:
-    """Nodes come back once their Corosync starts with the file of those that have quorum."""
-    stopped_on = [name for name in case.rejoining if name in case.stopped_on]
-    if stopped_on:
+    """Nodes come back once their Corosync starts with the file of those that have quorum.
+
+    If Corosync sends on an unstable network, that fault comes first: a rejoin would wait for stalled writes.
+    """
+    if not case.rejoining or case.networks.disturbing:
+        return None
+    if stopped_on := [name for name in case.rejoining if name in case.stopped_on]:
         text = case.format_message("start", stopped=format_message("stopped", nodes=stopped_on))
         return Conclusion("stopped", text, case.node_command(stopped_on, commands.REJOIN))
-    if not case.rejoining:
-        return None
     text = case.format_message("behind", lost=case.rejoining, have=case.with_quorum)
     return Conclusion("cut-off", text, case.node_command(case.rejoining, commands.REJOIN))
 

@@ -73,6 +73,21 @@ def reboot(world, node="pve3"):
     world.settle()
 
 
+@pytest.mark.parametrize(("design", "network"), [("guide", "private"), ("minimum", "ring0")])
+def test_status_names_the_failover_of_a_stalled_majority_before_a_rejoin(design, network):
+    with open_world(f"{design}/3/generated") as world:
+        world.sim.daemons["pve3"].runs = False
+        world.sim.lose(network, 30)
+        world.settle()
+        assert list_writers(world) == []
+
+        stalls = Stalls(world)
+        assert world.follow(world.ask_status()["command"])["retcode"] == 0
+        assert list_writers(world) == MAJORITY and stalls.longest_s < LIMIT_S
+        assert world.follow(world.ask_status()["command"])["retcode"] == 0
+        assert list_writers(world) == ALL
+
+
 @pytest.mark.parametrize("node", ["pve3", None], ids=["one cable", "all cables"])
 @pytest.mark.parametrize("command", [CHECK, FAILOVER, "salt-run corosync.apply degraded"])
 def test_a_failover_steps_back_if_the_spare_network_turns_lossy(command, node):
