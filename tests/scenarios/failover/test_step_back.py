@@ -73,6 +73,18 @@ def reboot(world, node="pve3"):
     world.settle()
 
 
+def test_a_stop_by_hand_frees_a_majority_whose_other_network_is_down_between_two_nodes():
+    with open_world("minimum/3/generated") as world:
+        world.sim.dead = {("lan", "pve2", "pve3")}
+        world.sim.lose("ring0", 30)
+        world.sim.daemons["pve3"].runs = False
+        world.settle()
+        assert list_writers(world) == []
+
+        assert world.follow(world.ask_status()["command"])["retcode"] == 0
+        assert list_writers(world) == MAJORITY
+
+
 @pytest.mark.parametrize(("design", "network"), [("guide", "private"), ("minimum", "ring0")])
 def test_status_names_the_failover_of_a_stalled_majority_before_a_rejoin(design, network):
     with open_world(f"{design}/3/generated") as world:

@@ -210,6 +210,11 @@ KNOWN_FAILURES = {
         "The links are final, so nothing rolls back. The run names the failover; an armed watch makes it.",
         seeds=(266, 473),
     ),
+    "one pair has lost a network, and the only other one stalls all writes": KnownFailure(
+        "minimum/3/generated: lan fails between pve2 and pve3; ring0 loses 30 %; operator",
+        "time: the operator has left writes stopped, though lan is sound between pve1, pve2",
+        "It takes a stop on one node of that pair, and then a failover. Nothing plans both (limits.md).",
+    ),
     "the network of a failover is removed from the pillar, and fails": KnownFailure(
         """guide, migration network/3/old: private fails; bulk fails; operator; remove public;
         private returns; public fails; the watch checks""",
