@@ -328,9 +328,10 @@ def fresh(case: Diagnosis) -> Conclusion | None:
 def rejoining(case: Diagnosis) -> Conclusion | None:
     """Nodes come back once their Corosync starts with the file of those that have quorum.
 
-    If Corosync sends on an unstable network, that fault comes first: a rejoin would wait for stalled writes.
+    If an unstable network stalls their writes, that fault comes first, because a rejoin would wait in vain.
     """
-    if not case.rejoining or case.networks.disturbing:
+    do_writes_hang = any(node.quorate and node.write_hangs for node in case.nodes.values())
+    if not case.rejoining or (do_writes_hang and case.networks.disturbing):
         return None
     if stopped_on := [name for name in case.rejoining if name in case.stopped_on]:
         text = case.format_message("start", stopped=format_message("stopped", nodes=stopped_on))

@@ -118,6 +118,15 @@ def congest_link_0(world):
     report_flapping(world, {"pve1": {"pve2": counts, "pve3": counts}, "pve2": to_pve1, "pve3": to_pve1})
 
 
+def test_status_names_the_rejoin_of_a_stopped_node_beside_a_congested_ring():
+    with open_watched_cluster("recommended/3", False) as line:
+        line.world.sim.daemons["pve3"].runs = False
+        line.world.settle()
+        counts = {"0": {"failures": 3, "sent": 120, "lost": 4}}
+        report_flapping(line.world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
+        assert "rejoin=True" in line.world.ask_status()["command"]
+
+
 @pytest.mark.parametrize(("protect", "network"), [(False, "lan"), (False, "bulk"), (True, "lan")])
 def test_names_and_migration_leave_a_network_that_is_down_beside_a_congested_ring(protect, network):
     with open_watched_cluster("recommended/3", protect, primary_hold=30) as line:
