@@ -328,10 +328,12 @@ def fresh(case: Diagnosis) -> Conclusion | None:
 def rejoining(case: Diagnosis) -> Conclusion | None:
     """Nodes come back once their Corosync starts with the file of those that have quorum.
 
-    If an unstable network stalls their writes, that fault comes first, because a rejoin would wait in vain.
+    An unstable path between those comes first, unless congestion explains it: the rejoin would wait in vain
+    for a write.
     """
-    do_writes_hang = any(node.quorate and node.write_hangs for node in case.nodes.values())
-    if not case.rejoining or (do_writes_hang and case.networks.disturbing):
+    paths = [(name, pair) for name, pairs in case.networks.disturbing.items() for pair in pairs]
+    faults = [case.networks.measure(name, pair) for name, pair in paths if {*pair} <= {*case.with_quorum}]
+    if not case.rejoining or not all(fault and fault.may_be_congested for fault in faults):
         return None
     if stopped_on := [name for name in case.rejoining if name in case.stopped_on]:
         text = case.format_message("start", stopped=format_message("stopped", nodes=stopped_on))

@@ -230,9 +230,8 @@ def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
         # The nodes do not share the subnet that this node's name leaves. Let that subnet still reach SSH and
         # the web interface of this node alone, by a rule with this node's address as destination. An entry in
         # the set `management` would admit the subnet on all nodes.
-        entries.append(
-            f"IN ACCEPT -source {left} -dest {firewall.network(move.current[move.node])} {MANAGEMENT_PORTS}"
-        )
+        own = firewall.network(move.current[move.node])
+        entries.append(f"IN ACCEPT -source {left} -dest {own} {MANAGEMENT_PORTS}")
     ends = [*move.wanted.values(), *(() if is_first else move.current.values())]
     addresses = [firewall.network(address) for address in ends]
     # If outgoing traffic is filtered, allow the management ports towards the nodes' addresses. Proxmox VE's

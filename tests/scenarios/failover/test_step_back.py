@@ -92,6 +92,8 @@ def test_status_names_the_failover_of_a_stalled_majority_before_a_rejoin(design,
         world.sim.lose(network, 30)
         world.settle()
         assert list_writers(world) == []
+        for report in world.type("salt-call --local corosync.status", ALL):  # pve3 times no write
+            assert "corosync.failover" in report["verdict"]["command"]
 
         stalls = Stalls(world)
         assert world.follow(world.ask_status()["command"])["retcode"] == 0
