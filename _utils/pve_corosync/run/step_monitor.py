@@ -198,9 +198,8 @@ class StepMonitor:
             rows.append({"nodes": [*pair], "is_failing": pair in lost} | counts)
             key = "lost-pings" if pair in lost else "lost-pings/unconfirmed"
             texts.append(format_message(key, link=number, nodes=pair, **counts))
-        self.backend.write_journal(
-            f"step {step.number} lost pings", tag=step.number, link=number, pings=rows, text="; ".join(texts)
-        )
+        event = f"step {step.number} lost pings"
+        self.backend.write_journal(event, tag=step.number, link=number, pings=rows, text="; ".join(texts))
 
     def _carries_packets(self, observed: Cluster, network: str) -> bool:
         view = self._view(observed)
