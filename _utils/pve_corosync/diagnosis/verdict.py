@@ -328,13 +328,13 @@ def fresh(case: Diagnosis) -> Conclusion | None:
 def rejoining(case: Diagnosis) -> Conclusion | None:
     """Nodes come back once their Corosync starts with the file of those that have quorum.
 
-    If a path between those is worse than congested, a failover that helps comes first: the rejoin would wait
-    in vain for a write.
+    If a path between those is worse than congested, a failover that helps them comes first: the rejoin would
+    wait in vain for a write.
     """
     paths = [(name, pair) for name, pairs in case.networks.disturbing.items() for pair in pairs]
     faults = [case.networks.measure(name, pair) for name, pair in paths if {*pair} <= {*case.with_quorum}]
     is_stalled = not all(fault and fault.may_be_congested for fault in faults)
-    if not case.rejoining or (is_stalled and advise_failover(case).failover.layout):
+    if not case.rejoining or (is_stalled and advise_failover(case.without(case.rejoining)).failover.layout):
         return None
     if stopped_on := [name for name in case.rejoining if name in case.stopped_on]:
         text = case.format_message("start", stopped=format_message("stopped", nodes=stopped_on))

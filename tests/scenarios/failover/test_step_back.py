@@ -73,6 +73,19 @@ def reboot(world, node="pve3"):
     world.settle()
 
 
+def test_status_names_the_rejoin_if_no_failover_can_leave_the_loss():
+    with open_world() as world:
+        world.power_off("pve3")
+        world.sim.dead = {"private"}
+        world.settle()
+        assert run(world, f"{FAILOVER} skip=pve3")["retcode"] == 0
+        world.sim.lose("public", 5)
+        world.boot("pve3")
+        world.settle()
+
+        assert "rejoin=True" in world.ask_status()["command"]
+
+
 def test_a_stop_by_hand_frees_a_majority_whose_other_network_is_down_between_two_nodes():
     with open_world("minimum/3/generated") as world:
         world.sim.dead = {("lan", "pve2", "pve3")}
