@@ -1,5 +1,6 @@
 """The rules of ``pve_firewall``, in nftables and in cluster.fw, by its functions and its state."""
 
+import json
 import os
 import pathlib
 import re
@@ -338,6 +339,8 @@ def test_no_run_overwrites_the_stored_rules_of_a_table_that_was_flushed(
         assert node.salt["pve_firewall.admit"](NEW_LINK, [])["changed"]
     elif later == "dismiss":
         monkeypatch.setattr(member_addresses, "read_used_addresses", lambda *_: UsedAddresses("pve1"))
+        members = {"nodename": "pve1", "version": 3, "nodelist": {"pve1": {"id": 1, "online": 1}}}
+        (node.root / "etc/pve/.members").write_text(json.dumps(members))
         assert node.salt["pve_firewall.dismiss"]([NETWORKS["public"]["pve2"]])["changed"]
     else:
         assert close_ports(5500)["changed"]
