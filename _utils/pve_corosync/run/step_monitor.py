@@ -198,8 +198,8 @@ class StepMonitor:
             rows.append({"nodes": [*pair], "is_failing": pair in lost} | counts)
             key = "lost-pings" if pair in lost else "lost-pings/unconfirmed"
             texts.append(format_message(key, link=number, nodes=pair, **counts))
-        event = f"step {step.number} lost pings"
-        self.backend.write_journal(event, tag=step.number, link=number, pings=rows, text="; ".join(texts))
+        details = {"link": number, "pings": rows, "text": "; ".join(texts)}
+        self.backend.write_journal(f"step {step.number} lost pings", tag=step.number, **details)
 
     def _carries_packets(self, observed: Cluster, network: str) -> bool:
         view = self._view(observed)
