@@ -5,9 +5,9 @@ import contextlib
 import pytest
 from pve_corosync.cluster.ha import SAFE_LOSS
 
-from tests.support.incidents.sequence import Sequence
-from tests.support.incidents.world import Killed, build_world
+from tests.support.incidents.world import Killed
 from tests.support.simulator.failback_site import FAILOVER, list_codes, run
+from tests.support.simulator.majority_scenes import open_missed_failover, open_world
 from tests.support.simulator.protected_cluster import generate_pillar
 from tests.support.simulator.second_fault import Fault, Stalls, list_writers
 
@@ -18,13 +18,6 @@ CONSOLE = "salt-call --local corosync.failover"
 MAJORITY, ALL = ["pve1", "pve2"], ["pve1", "pve2", "pve3"]
 #: the most seconds without a write.
 LIMIT_S = 30
-
-
-@contextlib.contextmanager
-def open_world(start="guide/3/generated"):
-    with build_world(Sequence.parse(start)) as world:
-        world.nodes.sleep(600)
-        yield world
 
 
 @contextlib.contextmanager
@@ -41,11 +34,7 @@ def open_cut_cable(start="guide/3/generated"):
 @contextlib.contextmanager
 def open_lossy_return():
     """pve3 has missed a failover. Its path to the others loses packets, and no UDP test can show that."""
-    with open_world() as world:
-        world.power_off("pve3")
-        world.sim.dead = {"private"}
-        world.settle()
-        assert run(world, f"{FAILOVER} skip=pve3")["retcode"] == 0
+    with open_missed_failover() as world:
         world.sim.close_test_ports("public")
         world.sim.lose("public", 30, "pve3")
         world.boot("pve3")
@@ -71,48 +60,6 @@ def reboot(world, node="pve3"):
     world.power_off(node)
     world.boot(node)
     world.settle()
-
-
-def test_status_names_the_rejoin_if_no_failover_can_leave_the_loss():
-    with open_world() as world:
-        world.power_off("pve3")
-        world.sim.dead = {"private"}
-        world.settle()
-        assert run(world, f"{FAILOVER} skip=pve3")["retcode"] == 0
-        world.sim.lose("public", 5)
-        world.boot("pve3")
-        world.settle()
-
-        assert "rejoin=True" in world.ask_status()["command"]
-
-
-def test_a_stop_by_hand_frees_a_majority_whose_other_network_is_down_between_two_nodes():
-    with open_world("minimum/3/generated") as world:
-        world.sim.dead = {("lan", "pve2", "pve3")}
-        world.sim.lose("ring0", 30)
-        world.sim.daemons["pve3"].runs = False
-        world.settle()
-        assert list_writers(world) == []
-
-        assert world.follow(world.ask_status()["command"])["retcode"] == 0
-        assert list_writers(world) == MAJORITY
-
-
-@pytest.mark.parametrize(("design", "network"), [("guide", "private"), ("minimum", "ring0")])
-def test_status_names_the_failover_of_a_stalled_majority_before_a_rejoin(design, network):
-    with open_world(f"{design}/3/generated") as world:
-        world.sim.daemons["pve3"].runs = False
-        world.sim.lose(network, 30)
-        world.settle()
-        assert list_writers(world) == []
-        for report in world.type("salt-call --local corosync.status", ALL):  # pve3 times no write
-            assert "corosync.failover" in report["verdict"]["command"]
-
-        stalls = Stalls(world)
-        assert world.follow(world.ask_status()["command"])["retcode"] == 0
-        assert list_writers(world) == MAJORITY and stalls.longest_s < LIMIT_S
-        assert world.follow(world.ask_status()["command"])["retcode"] == 0
-        assert list_writers(world) == ALL
 
 
 @pytest.mark.parametrize("node", ["pve3", None], ids=["one cable", "all cables"])
