@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from pve_corosync import conf
 from pve_corosync.addresses import canonical
@@ -242,10 +243,11 @@ def _stage_and_execute(run: NodeRun, plan: Plan, nodes: Sequence[str], merge: Me
     try:
         if failed := merge.save([run.node_name]) or run.stage_plan(plan, nodes):
             return failed
+        arm = None
         if plan.path == "planned" and not run.jid.endswith(BACK):
             moves_names = run.keep_backup or run.names is not NameScope.NONE
-            write_guards.arm_guards(run, plan, Rollback(run).target, moves_names)
-        return run.execute_steps(_limit_deadlines(run, plan), earlier_steps)
+            arm = partial(write_guards.arm_guards, run, plan, Rollback(run).target, moves_names)
+        return run.execute_steps(_limit_deadlines(run, plan), arm, earlier_steps)
     finally:
         run.give_back(nodes)
 

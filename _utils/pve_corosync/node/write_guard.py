@@ -64,7 +64,8 @@ class NetworkFailed(files.Failed):
 
 
 def arm(record: dict) -> None:
-    """Start the write guard with this record, and replace any guard that is running."""
+    """Start the write guard with this record, and replace any guard that has not stopped the current run."""
+    check_run()
     # Stop the unit even if there is no record: the process of an earlier guard may still be running after its
     # record was deleted.
     GUARD.stop()

@@ -15,6 +15,7 @@ from pve_corosync import commands
 from pve_corosync.api.settings import build_facts_call, compute_facts_timeout
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.position import locate
+from pve_corosync.cluster.networks.write_guard import has_guard_fired
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS
 from pve_corosync.findings import Finding, errors
@@ -31,7 +32,7 @@ from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.link_ports import close_ports, list_unprotected, open_link_ports
 from pve_corosync.run.logins import check_logins
-from pve_corosync.run.outage_monitor import OutageMonitor, find_outage
+from pve_corosync.run.outage_monitor import OutageMonitor, find_outage, observe_networks
 from pve_corosync.run.pillar_refresh import check_before_change, refresh_pillars
 from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.run import Interrupted, Outage, texts_by_node
@@ -279,15 +280,22 @@ def _change_nodes(run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge, 
     nodes = run.request.nodes
     if failed := merge.save(nodes) or run.stage_plan(plan, nodes, rollback.describe_for_nodes(plan)):
         return failed
-    if rollback.wanted:
-        write_guards.arm_guards(run, plan, rollback.target, run.request.backup is BackupPolicy.KEEP)
-    monitor = StepMonitor(run.request, cast(MasterBackend, run.backend), run.txn, plan, run.observed)
+    moves_names = run.request.backup is BackupPolicy.KEEP
+    arm = partial(write_guards.arm_guards, run, plan, rollback.target, moves_names)
+    backend = cast(MasterBackend, run.backend)
+    monitor = StepMonitor(run.request, backend, run.txn, plan, run.observed)
     # a rollback has no other layout to go to, so only a node gives up its steps
     run.check_step = monitor.check_step if rollback.wanted else lambda _step, _unreachable: None
     if failed := _release_ha(run, plan, ha):
         return failed
+    lacks_fallback = any(item["code"] == "link-no-fallback" for item in plan.findings)
+    is_undoing = run.request.is_rollback or has_guard_fired(run.observed)
+    if lacks_fallback and plan.path == "planned" and not is_undoing:
+        # If that link has turned lossy since the plan, only its strict ping settings save the others' writes.
+        if outage := find_outage(run.request, observe_networks(run.request, backend)):
+            raise outage
     rollback.has_steps_to_undo = True
-    return run.execute_steps(plan)
+    return run.execute_steps(plan, arm if rollback.wanted else None)
 
 
 def _release_ha(run: LayoutRun, plan: Plan, ha: HaGuard) -> list[Finding]:

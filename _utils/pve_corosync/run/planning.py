@@ -40,7 +40,7 @@ def plan_request(
     # layout for the change of its node's local corosync.conf, and this error must not rule out a layout
     # there.
     stalling = check_skipped_members(cluster) if plan.steps and request.strategy == "live" else ()
-    if plan.steps and (guard := find_opposing_guard(observed, plan.steps[-1].conf)):
+    if guard := find_opposing_guard(observed, [*map(vars, plan.steps)]):
         findings = [make_failure_finding(guard), *findings]
     if not request.is_rollback:
         plan.findings += check_announced_work(request.layout, observed)

@@ -58,7 +58,7 @@ class TimerRun(LayoutRun):
         self.touched = True
         nodes = self.request.nodes
         try:
-            failed = self.stage_plan(plan, nodes) or self.execute_steps(plan)
+            failed = self.stage_plan(plan, nodes) or self.execute_steps(plan, None)
         finally:
             self.give_back(nodes, reached=self._renew_record(plan))
         if failed:

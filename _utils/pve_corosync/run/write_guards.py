@@ -28,19 +28,26 @@ from pve_corosync.run.layout_run import LayoutRun
 FUNCTION = "corosync.guard_writes"
 
 
-def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_names: bool) -> None:
-    """Start a write guard on each node, for the network to which a plan moves Corosync's traffic.
+def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_names: bool, at: int) -> None:
+    """Start a write guard on each node before a step, for the next network that a plan tests with writes.
 
-    Nothing is started if no step tests a network with writes, or if a guard has already fired: the plan then
-    leaves a failed network. If a node cannot start its guard, the run goes on with a warning.
+    The first such network is guarded from the first step on. If the traffic only passes over it, the next one
+    takes the guards over before its own step, or before a step that would end them by leaving one network.
+
+    Nothing is started if a guard has already fired: the plan then leaves a failed network. If a node cannot
+    start its guard, the run goes on with a warning.
 
     :param target: The configuration to which a guard rolls back. With None, a guard only blocks the network.
     :param moves_names: Whether the node names move after the links. A rollback must then restore them too.
+    :param at: The number of the step that is about to begin.
     """
-    steps_with_test_writes = [(step, step.trial) for step in plan.steps if step.trial]
-    if has_guard_fired(run.observed) or not steps_with_test_writes:
+    rest = [step for step in plan.steps if step.number >= at]
+    tried = [(step, step.trial) for step in rest if step.trial]
+    follows_trial = any(step.trial for step in plan.steps if step.number < at)
+    takes_over = follows_trial and (rest[0].trial or len({*rest[0].links.values()}) == 1)
+    if has_guard_fired(run.observed) or not tried or not (rest == plan.steps or takes_over):
         return
-    step, trial = steps_with_test_writes[-1]
+    step, trial = tried[0]
     number = min(trial["links"])
     addresses = conf.parse(step.conf).links()[number]["addresses"]
     request = run.request
@@ -81,8 +88,8 @@ def release_guards(backend: RunBackend, observed: Cluster) -> None:
 
 
 def find_guard(request: Request, observed: Cluster) -> dict[str, Any]:
-    """Return the record of a write guard for the change to the request's layout; {} if no node has one."""
-    records = (node.guard for node in observed.answered.values())
+    """Return a write guard's record for the change to the request's layout, a fired one first; or else {}."""
+    records = sorted((node.guard for node in observed.answered.values()), key=lambda row: "failed" not in row)
     return next((record for record in records if record.get("layout") == request.layout.name), {})
 
 

@@ -136,6 +136,14 @@ def test_a_guard_that_has_fired_lets_the_name_move_to_another_network(guarded, g
         write_guard.check_address(VRACK["pve1"])
 
 
+def test_the_next_network_of_a_run_does_not_take_over_a_guard_that_has_stopped_it(guarded, guard):
+    guard.rule.state = "blocking"
+    guard.check()
+    with pytest.raises(CommandExecutionError, match="vrack has failed"):
+        send(guarded, GUARD | {"network": "public", "sockets": {"pve1": [[PUBLIC["pve1"], 5407]]}})
+    assert is_blocking(guarded) and json.loads(locate(guarded, "guard").read_text())["failed"]
+
+
 def test_writes_that_are_refused_again_and_again_count_from_the_first(guard, monkeypatch):
     starts = []
 

@@ -131,6 +131,27 @@ def test_a_master_takes_the_names_back_itself(changes):
         assert list_used_networks(world) == {"public"} and not world.nodes.guards
 
 
+@pytest.mark.parametrize("end", [None, Killed], ids=["goes on", "killed"])
+@pytest.mark.parametrize("network", ["public", "lan"], ids=["passed over", "final"])
+def test_each_network_that_carries_the_traffic_of_a_change_is_guarded(network, end):
+    for changes in itertools.count(1):
+        with open_site("one link, two spares") as world:
+            links = world.pillar["layouts"]["nominal"]["links"]
+            links[1] = {"network": "public"}
+            assert run(world, "salt-run corosync.apply")["retcode"] == 0
+            links[0] = {"network": "lan"}
+            relapse = Relapse(world, changes, "all cables", network, end)
+            with contextlib.suppress(Killed):
+                run(world, "salt-run corosync.apply")
+            world.is_killed = False
+            if not relapse.has_begun:
+                assert sum(bool(step.get("trial")) for step in world.steps) == 2 * len(world.running)
+                return
+            if end or changes < 5:  # after the last step of a run that ends, it is an ordinary outage
+                leave_alone(world)
+                assert relapse.stalled_s < SAFE_LOSS and is_stable(world), changes
+
+
 @pytest.mark.parametrize("line", ["salt-run corosync.apply", "salt-call --local corosync.apply"])
 def test_the_move_of_a_ring_is_undone_after_every_step(line):
     for changes in itertools.count(1):

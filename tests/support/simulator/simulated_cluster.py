@@ -135,7 +135,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
 
         # what nodes keep
         self.txn, self.kept = None, {}  # the outcomes of a run's steps
-        self.locks, self.goals = set(), {}  # node -> the last file of the run that holds it
+        self.locks, self.goals = set(), {}  # node -> the steps of the run that holds it
         self.staged_by = {}  # node -> the last run that has locked it
         self.guards = {}
         self.rolling_back = None  # the node whose own rollback is under way
@@ -481,7 +481,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions, StepB
             self.locks.add(name)
             self.earlier_files.add(daemon.local or "")
             self.staged_by[name] = txn
-            self.goals[name] = steps and steps[-1]["conf"]
+            self.goals[name] = steps
             self.ready[name] = back
         result = {"ok": not said, "checks": [{"ok": not said, "text": said}]}
         return result | {"back": self.back_says.get(name, "")}

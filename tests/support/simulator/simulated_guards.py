@@ -4,7 +4,7 @@ import contextlib
 import json
 import re
 
-from pve_corosync.cluster.networks.write_guard import list_preferred_addresses
+from pve_corosync.cluster.networks.write_guard import list_goal_addresses
 from pve_corosync.node import burst, runs, sampler, subprocesses, write_guard
 from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
 
@@ -83,12 +83,13 @@ class GuardFunctions:
 
     def corosync_guard_writes(self, name, request):
         record = json.loads(bytes.fromhex(request))["guard"]
-        node = self.guards.pop(name, None) or GuardedNode(self, name)
+        node = self.guards.get(name) or GuardedNode(self, name)
         with node.enter():
             if record:
                 write_guard.arm(record | {"sockets": record["sockets"][name], "command": ["salt-call"]})
                 node.program = write_guard.Guard(GUARD.read_record())
             is_armed = bool(record) or write_guard.release_unless_fired()
+        self.guards.pop(name, None)
         if is_armed:
             self.guards[name] = node
         self._apply_blocks()
@@ -131,7 +132,7 @@ class GuardFunctions:
         """What ``runs.holder`` returns on a node."""
         if name not in self.locks or not self.goals[name]:
             return None
-        return {"txn": self.busy.get(name, self.txn), "leads_to": list_preferred_addresses(self.goals[name])}
+        return {"txn": self.busy.get(name, self.txn), "leads_to": list_goal_addresses(self.goals[name])}
 
     def is_interrupted(self, name):
         """Whether a node's guard ends the steps of the run that holds it."""

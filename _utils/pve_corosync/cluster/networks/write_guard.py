@@ -119,11 +119,13 @@ class GuardRule:
         return spare == self.peers and 2 * (len(spare) + 1) > len(self.known_peers) + 1
 
 
-def list_preferred_addresses(text: str) -> list[str]:
-    """Return the addresses of the preferred link in a corosync.conf."""
-    links = conf.parse(text).links()
+def list_goal_addresses(steps: list[dict[str, Any]]) -> list[str]:
+    """Return the addresses that a run's steps test with writes, and those that Corosync prefers last."""
+    tested = [rows[0][0] for step in steps if step.get("trial") for rows in step["trial"]["sockets"].values()]
+    links = conf.parse(steps[-1]["conf"]).links() if steps else {}
     ranked = rank_links({number: link["options"] for number, link in links.items()})
-    return [canonical(address) for number in ranked[:1] for address in links[number]["addresses"].values()]
+    final = [address for number in ranked[:1] for address in links[number]["addresses"].values()]
+    return [*map(canonical, tested + final)]
 
 
 def has_spare_link(text: str, address: str) -> bool:
@@ -148,10 +150,10 @@ def has_change_failed(observed: Cluster, layout: Layout) -> bool:
     return any(guard["layout"] == layout.name and guard["network"] in networks for guard in fired)
 
 
-def find_opposing_guard(observed: Cluster, text: str) -> dict[str, Any]:
-    """Return the record of a guard whose failed network this corosync.conf prefers; otherwise ``{}``."""
+def find_opposing_guard(observed: Cluster, steps: list[dict[str, Any]]) -> dict[str, Any]:
+    """Return the record of a guard to whose failed network these steps move the traffic; otherwise ``{}``."""
     fired = (node.guard for node in observed.answered.values() if node.guard.get("failed"))
-    return next((guard for guard in fired if guard.get("address") in list_preferred_addresses(text)), {})
+    return next((guard for guard in fired if guard.get("address") in list_goal_addresses(steps)), {})
 
 
 def make_failure_finding(guard: dict[str, Any]) -> Finding:
