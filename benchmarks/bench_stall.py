@@ -14,8 +14,9 @@ from tests.support.stalling_node import NODE, PERCENT
 #: a failover or a rejoin connects the node. In the other cases its only link turns lossy, and the public
 #: network is worse. In ``dead-spare`` that is silent, so the watch tries it first. ``reboot`` has the time
 #: of the second stall, after the stopped node has booted. In ``console`` the public network turns lossy
-#: between all nodes, while a member's console fails over to it.
-CASES = ("failover", "console", "rejoin", "rejoin-ssh", "cable", "dead-spare", "reboot")
+#: between all nodes, while a member's console fails over to it. In ``fallback`` the public network has a
+#: second link, which is down at the node, and the first link turns lossy between all nodes.
+CASES = ("failover", "console", "rejoin", "rejoin-ssh", "cable", "dead-spare", "reboot", "fallback")
 
 
 def play_case(lab, case):
@@ -31,6 +32,15 @@ def play_case(lab, case):
             yield stalling_node.play_rejoin(lab, stalling_node.rejoin_as_cable_turns_lossy)
         else:
             yield stalling_node.play_rejoin(lab)
+        return
+    if case == "fallback":
+        lab.write_pillar({"layouts": {"nominal": {"links": {1: {"network": PUBLIC}}}}})
+        lab.salt_run("corosync.apply", timeout=300, check=True)
+        lab.await_watch()
+        lab.inject(PUBLIC, Fault("cut", 0, NODE))
+        wait_for(lambda: lab.read_watch()["said"]["code"] != "watch-healthy", 60, what="the watch's notice")
+        yield stalling_node.play_lossy_cable(lab, at=None)
+        lab.write_pillar({})
         return
     lab.await_watch()
     if case != "failover":

@@ -131,11 +131,11 @@ def play_rejoin(lab, type_rejoin=rejoin_over_lossy_cable):
         return await_step_back(lab, monitor, since)
 
 
-def play_lossy_cable(lab):
-    """Under an armed watch, the node's only link turns lossy. No other network may work."""
+def play_lossy_cable(lab, at=NODE):
+    """Under an armed watch, the node's last link turns lossy; with ``at=None``, between all nodes."""
     with StabilityMonitor(lab, MAJORITY) as monitor:
         since = time.time()
-        lab.lose_packets("vrack", PERCENT, NODE)
+        lab.lose_packets("vrack", PERCENT, at)
         return await_step_back(lab, monitor, since)
 
 

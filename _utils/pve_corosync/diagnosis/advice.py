@@ -23,6 +23,7 @@ from typing import Literal
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.majority import has_votes
+from pve_corosync.cluster.networks.reach import NetworkView
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import CUT_OFF, Failover, Reason, find_skippable
@@ -115,11 +116,14 @@ def _delays_stop(diagnosis: Diagnosis, failover: Failover) -> bool:
     for name in diagnosis.list_networks(failover.layout):
         if stalling.isdisjoint([*view.cut.get(name, ()), *view.unstable.get(name, ())]):
             return False
-    return bool(find_stalling_minority(diagnosis))
+    return _can_do_without(view, _cover_pairs([*stalling], {*diagnosis.nodes}))
 
 
 def find_stalling_minority(diagnosis: Diagnosis, silent: Collection[str] = ()) -> list[str]:
     """Return the few nodes whose unstable paths stall the writes of the whole cluster.
+
+    If the paths of too many nodes are unstable, return the few that have no stable link to move to, provided
+    that the other nodes can fail over after the stop of these.
 
     Return an empty list unless at least two other nodes would keep quorum without these nodes, over paths
     that were measured as stable.
@@ -128,18 +132,30 @@ def find_stalling_minority(diagnosis: Diagnosis, silent: Collection[str] = ()) -
     """
     view = diagnosis.networks
     paths = [*view.disturbing.values(), *(absent_members.find_stalling(view).values() if silent else ())]
-    minority = _cover_pairs([*itertools.chain(*paths)], {*diagnosis.nodes, *silent})
+    stalling = [*itertools.chain(*paths)]
+    if _can_do_without(view, minority := _cover_pairs(stalling, {*diagnosis.nodes, *silent})):
+        return minority
+    served = {pair for name, pairs in view.linked.items() for pair in pairs if view.is_up(name, pair)}
+    stuck = _cover_pairs([pair for pair in stalling if pair not in served], {*diagnosis.nodes})
+    rest = advise_failover(diagnosis.without(stuck)) if _can_do_without(view, stuck) else Advice()
+    return stuck if rest.failover.layout and rest.failover.strategy == "live" else []
+
+
+def needs_failover(diagnosis: Diagnosis, stopped: Collection[str]) -> bool:
+    """Return whether Corosync would still send on an unstable path after the stop of these nodes."""
+    return any(map(set(stopped).isdisjoint, itertools.chain(*diagnosis.networks.disturbing.values())))
+
+
+def _can_do_without(view: NetworkView, minority: list[str]) -> bool:
     # Count the votes, because the daemons report no membership while the loss keeps changing it.
     others = [name for name in view.topology.running if name not in minority]
     has_device = all(view.cluster.node(name).quorum.get("qdevice_votes") for name in others)
-    if len(others) < 2 or not has_votes(view.cluster, others, has_device):
-        return []
     for pair in itertools.combinations(sorted(others), 2):
         # The other nodes may have left the unstable network, so any link of theirs counts.
         measured = {name for name, pairs in view.linked.items() if pair in pairs and view.measure(name, pair)}
         if not measured >= view.disturbing.keys() or not any(view.is_up(name, pair) for name in measured):
-            return []
-    return minority
+            return False
+    return bool(minority) and len(others) > 1 and has_votes(view.cluster, others, has_device)
 
 
 def _explain_loss(diagnosis: Diagnosis, node: str) -> Reason:

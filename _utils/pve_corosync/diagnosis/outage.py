@@ -12,7 +12,7 @@ from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.networks.paths import is_unplugged
 from pve_corosync.cluster.node import Node, Presence
 from pve_corosync.diagnosis import rejoin
-from pve_corosync.diagnosis.advice import advise_failover, find_stalling_minority
+from pve_corosync.diagnosis.advice import advise_failover, find_stalling_minority, needs_failover
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis, pick_command, summarize_findings
 from pve_corosync.diagnosis.failover_choice import choose_failover, has_traffic_on
 from pve_corosync.diagnosis.failover_search import Failover, Reason
@@ -182,7 +182,8 @@ def offer_stop(diagnosis: Diagnosis, silent: Collection[str] = ()) -> list[str]:
     if any(name in silent for name in nodes):
         stop = Command("systemctl stop corosync")
         price += format_message("unstable/stop/there", nodes=nodes)
-    return stop.format_note("unstable/stop", nodes=nodes, others=others, price=price)
+    key = "unstable/stop/first" if needs_failover(diagnosis, nodes) else "unstable/stop"
+    return stop.format_note(key, nodes=nodes, others=others, price=price)
 
 
 def advise_consoles(diagnosis: Diagnosis, silent: list[str]) -> tuple[str, Command]:

@@ -173,6 +173,7 @@ unstable/skipped | Remove {nodes:and} from skip, since a failover must move {nod
 unstable/consoles | {nodes:and} {nodes:does|do} not answer, and a failover must move {nodes:its|their} Corosync too. Type on every console:
 unstable/repair | No other network is better: {repair}.
 unstable/stop | {others:and} can write again if you stop Corosync on {nodes:and}, which then {nodes:has|have} no quorum.{price}
+unstable/stop/first | {others:and} can fail over if you stop Corosync on {nodes:and}, which then {nodes:has|have} no quorum. Ask status again right after the stop.{price}
 unstable/stop/ha |  HA THEN RESETS {nodes:and}, with {nodes:its|their} guests; after the boot, stop Corosync again.
 unstable/stop/there |  Type on the console of {nodes:and}:
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.

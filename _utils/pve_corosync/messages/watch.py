@@ -55,11 +55,11 @@ timers/changed | the strict ping settings are changed (config_version {version})
 
 # it brings back a skipped node
 watch-stop | {cause}, so no node can write; stopping Corosync on {nodes:and}
-watch-stop/done | {cause}, and no failover helped. The watch has stopped Corosync on {nodes:and}, so that the other nodes can write. If HA is active on {nodes:and}, it resets {nodes:it|them} within a minute, and restarts {nodes:its|their} HA guests elsewhere
-    -> repair the network of {nodes:and}; the watch then starts Corosync there again
+watch-stop/done | {cause}, and no failover helped. The watch has stopped Corosync on {nodes:and}, so that the other nodes can write, if need be after a failover. If HA is active on {nodes:and}, it resets {nodes:it|them} within a minute, and restarts {nodes:its|their} HA guests elsewhere
+    -> repair the network; the watch then starts Corosync on {nodes:and} again
 watch-stop/in-vain | {cause}, and no node can write. A stop of Corosync on {nodes:and} did not help, and was undone
     -> see what to do: {salt-run:corosync.status}
-watch-stop/unconfirmed | {cause}, and no node can write. Corosync was to be stopped and started again on {nodes:and}, and is in an unknown state
+watch-stop/unconfirmed | {cause}, and no node can write. The watch has tried to stop Corosync on {nodes:and}, and does not know whether it runs now
     -> see what to do: {salt-run:corosync.status}
 watch-rejoin | {node} can rejoin; starting its Corosync with the current corosync.conf
 watch-rejoined | {node} is a member again

@@ -59,7 +59,7 @@ class StepBack:
         self.is_rejoin = False  #: the command only starts its console's node
         #: the nodes whose Corosync has been stopped, and is meant to stay so.
         self.stopped: list[str] = []
-        #: "done"; "in-vain" if the stop has not helped; "unconfirmed" if its undoing has failed too.
+        #: "done"; "in-vain" if the stop has not helped; "unconfirmed" if it or its undoing may have failed.
         self.outcome = "done"
 
     def remember(self, cluster: Cluster, nodes: Collection[str]) -> None:
@@ -119,18 +119,23 @@ class StepBack:
             self.stop_joiners(run)
         return self.has_acted
 
-    def stop_joiners(self, run: Run) -> None:
-        """Stop Corosync on the joiners, and start it again if the writes do not return."""
+    def stop_joiners(self, run: Run, observed: Cluster | None = None) -> None:
+        """Stop Corosync on the joiners, and start it again if the writes do not return.
+
+        :param observed: The cluster with measured paths, if the caller fails over when the members need that.
+        """
         self.has_acted = True
         self.stopped = self.joiners  # a node may have stopped although its answer is lost
         if self.block_new_links:
             self.block_new_links()
-        self.order(run, "stop", self.stopped, txn=run.txn)
+        unconfirmed = self.order(run, "stop", self.stopped, txn=run.txn)
         if self.target:
             request = run.request.with_skipped(self.stopped)
-            if self.has_own_fault(complete_facts(request, run.backend, run.backend.gather()[0])):
-                return  # only the rollback brings the writes back
-        elif self.block_new_links:  # no rollback follows, so the writes must pass on the new links too
+            observed = complete_facts(request, run.backend, run.backend.gather()[0])
+        if observed and self.has_own_fault(observed):
+            self.outcome = "unconfirmed" if unconfirmed and not self.target else "done"
+            return  # only the rollback, or the watch's failover, brings the writes back
+        if self.block_new_links and not self.target:  # the writes must pass on the new links too
             self._unblock(run, grace=WAIT_S)
             run.backend.sleep(self.stall_s / 2)  # they connect again within a token timeout
         waiting = self.members  # a member's pmxcfs can hang alone, and a login over the lossy path can fail

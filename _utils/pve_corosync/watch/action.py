@@ -284,6 +284,8 @@ class WatchAction:
         if outcome["data"].get("outcome") == "in-vain":
             spared = [*stalling_nodes.list_spared(state, now), *nodes]
             state = dataclasses.replace(state, spared=spared, stop_after=now + stalling_nodes.RETRY_S)
+        elif state.goal and outcome["data"].get("outcome") == "done":  # the stop may have cleared its way
+            state = dataclasses.replace(state, goal=dataclasses.replace(state.goal, next=now))
         self.keep(state, now, self.seen)
         return self._report_side_run(f"stop of {', '.join(nodes)}", ran, ran["findings"], times)
 

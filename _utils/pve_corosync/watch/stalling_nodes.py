@@ -12,10 +12,12 @@ from typing import Any
 from pve_corosync.cluster import majority
 from pve_corosync.cluster.networks.quality import UNSTABLE_LOSS
 from pve_corosync.cluster.pauses import list_just_paused
-from pve_corosync.diagnosis.advice import advise_failover, find_stalling_minority
+from pve_corosync.diagnosis.advice import advise_failover, find_stalling_minority, needs_failover
+from pve_corosync.diagnosis.failover_choice import ends_outage
 from pve_corosync.findings import found
 from pve_corosync.history.journal import STOP_PHASE
 from pve_corosync.pillar.config import WatchPolicy
+from pve_corosync.pillar.keys import ANY_LAYOUT
 from pve_corosync.report import Report, normalize_report
 from pve_corosync.run import step_back
 from pve_corosync.run.run import Run
@@ -46,6 +48,8 @@ def list_suspects(
     if not is_stuck and (decision.acts or advise_failover(seen.diagnosis).failover.layout):
         return []
     nodes = find_stalling_minority(seen.diagnosis)
+    if nodes and policy.failover != ANY_LAYOUT and needs_failover(seen.diagnosis, nodes):
+        nodes = nodes if ends_outage(seen.diagnosis.without(nodes), policy.failover) else []
     measured = ((pair, view.measure(name, pair)) for name, pairs in view.disturbing.items() for pair in pairs)
     lossy_pairs = [pair for pair, row in measured if row and (row.limit or row.loss >= UNSTABLE_LOSS)]
     lossy = {name for pair in lossy_pairs for name in pair}
@@ -57,7 +61,7 @@ def confirm_stall(run: Run, seen: Answers, nodes: list[str], policy: WatchPolicy
 
     The write gets what is left of the time for a stall, or of ``hold``. A node whose card is busy is left
     alone: its network may only be full, because a faulty one passes hardly any traffic. If just one path
-    is lossy, that holds for the cards at both of its ends.
+    is lossy, that holds for the cards at both of its ends, and also for each lossy path between other nodes.
     """
     view = seen.facts.view
     cluster = view.cluster
@@ -68,8 +72,9 @@ def confirm_stall(run: Run, seen: Answers, nodes: list[str], policy: WatchPolicy
         return None
     if tests[min(tests)].get("is_contested"):  # the first node decides between two masters
         return None
-    ends = set.intersection(*({*pair} for pairs in view.disturbing.values() for pair in pairs))
-    for name in ends.union(nodes) & tests.keys():
+    paths = [{*pair} for pairs in view.disturbing.values() for pair in pairs]
+    ends = set.intersection(*paths).union(nodes, *(path for path in paths if path.isdisjoint(nodes)))
+    for name in ends & tests.keys():
         node, busy = cluster.node(name), tests[name].get("busy_cards") or ()
         addresses = [view.get_addresses(network)[name] for network in view.disturbing]
         if any(node.list_cards(address).intersection(busy) for address in addresses):
@@ -91,7 +96,7 @@ class StopRun(Run):
         back.before, back.joiners = seen.view.cluster, nodes
         back.members = [name for name in seen.view.cluster.members if name not in nodes]
         with self.recorded(phase=STOP_PHASE, **about):
-            back.stop_joiners(self)
+            back.stop_joiners(self, back.before)
             words = {"cause": seen.describe(seen.view.disturbing)}
             item = found("watch-stop", back.outcome, nodes=nodes, outcome=back.outcome, words=words)
             self.result = self.ends("done" if back.stopped else "failed", item["text"], item)

@@ -25,8 +25,10 @@ def test_a_stop_by_hand_frees_a_majority_whose_other_network_is_down_between_two
     with open_world("minimum/3/generated") as world:
         world.sim.dead = {("lan", "pve2", "pve3")}
         world.sim.lose("ring0", 30)
-        world.sim.daemons["pve3"].runs = False
         world.settle()
+        *_, note, stop = world.ask_status()["also"]
+        assert "can fail over if you stop Corosync on pve3" in note
+        world.type(stop.strip())
         assert list_writers(world) == []
 
         assert world.follow(world.ask_status()["command"])["retcode"] == 0

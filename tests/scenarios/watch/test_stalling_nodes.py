@@ -69,6 +69,79 @@ def test_two_of_five_nodes_are_stopped(open_last_network):
     assert list_writers(world) == ALL and list_stopped(world) == ["pve4", "pve5"]
 
 
+@pytest.fixture
+def open_broken_fallback(design_world):
+    """Return a function that opens two links under an armed watch, with the second down at some nodes."""
+
+    def open_world(nodes, count=3, peer=None):
+        world = design_world(f"minimum/{count}/generated")
+        world.pillar["watch"] = {"failover": "auto"}
+        world.sim.dead = {("lan", one, two) for one in nodes for two in ([peer] if peer else world.running)}
+        world.settle()
+        world.nodes.sleep(600)
+        return world
+
+    return open_world
+
+
+@pytest.mark.parametrize("count", [3, 5])
+@pytest.mark.parametrize("peer", [None, "pve2"], ids=["node", "pair"])
+def test_the_node_without_a_fallback_is_stopped_and_the_others_fail_over(open_broken_fallback, peer, count):
+    world = open_broken_fallback(["pve3"], count, peer)
+    stalls = Stalls(world)
+    world.sim.lose("ring0", 30)
+    check(world)
+    assert list_stopped(world) == ["pve3"] and list_writers(world) == sorted({*world.running} - {"pve3"})
+    assert stalls.longest_s <= SAFE_LOSS
+
+    world.sim.repair("ring0")
+    world.sim.repair("lan")
+    check(world, 60)
+    assert list_writers(world) == world.running
+
+
+@pytest.mark.parametrize("busy", ALL)
+def test_no_node_without_a_fallback_is_stopped_while_any_card_is_busy(open_broken_fallback, busy):
+    world = open_broken_fallback(["pve3"])
+    world.sim.lose("ring0", 30)
+    world.nodes.busy_nodes.add(busy)
+    check(world)
+    assert STEP_BACK not in world.called
+
+
+def test_no_node_is_stopped_if_the_fallback_connects_no_majority(open_broken_fallback):
+    world = open_broken_fallback(["pve3", "pve4"], 4)
+    world.sim.lose("ring0", 30)
+    check(world)
+    assert STEP_BACK not in world.called
+
+
+def test_no_node_is_stopped_if_the_watch_may_not_take_the_failover_that_must_follow(open_broken_fallback):
+    world = open_broken_fallback(["pve3"])
+    world.pillar["watch"] = {"failover": "nominal"}
+    world.sim.lose("ring0", 30)
+    check(world)
+    assert STEP_BACK not in world.called
+
+
+def test_a_failover_for_all_nodes_goes_before_the_stop_of_one_with_a_poor_fallback(open_broken_fallback):
+    world = open_broken_fallback([])
+    world.sim.lose("ring0", 30)
+    world.sim.lose("lan", 5, "pve3")
+    assert "corosync.failover" in world.ask_status()["command"]
+
+
+def test_a_lost_stop_before_a_failover_is_not_mailed_as_done_and_is_repeated(open_broken_fallback):
+    world = open_broken_fallback(["pve3"])
+    world.sim.lose("ring0", 30)
+    world.nodes.returns[STEP_BACK, "pve3"] = ...
+    check(world)
+    assert STEP_BACK in world.called and not world.nodes.mails
+    world.nodes.returns.clear()
+    check(world)
+    assert list_writers(world) == MAJORITY
+
+
 def lose_on(*nodes):
     return lambda world: [world.sim.lose("private", 30, node) for node in nodes]
 
