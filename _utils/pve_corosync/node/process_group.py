@@ -39,8 +39,17 @@ def drop_departed_nodes(timeout: float) -> None:
     listed = {int(nodeid) for nodeid in re.findall(r"(?m),(\d+)$", groups)}
     if quorum and (departed := listed - {*quorum["members"]}):
         log.warning("forming a new membership, because pmxcfs waits for the departed node IDs %s", departed)
-        subprocesses.run(["corosync-cmapctl", "-s", "runtime.force_gather", "str", "yes"], timeout)
+        form_membership(timeout)
         restart_synchronization(timeout)
+
+
+def form_membership(timeout: float) -> None:
+    """Have Corosync act as after a lost token. Nodes that reach each other form a membership again at once.
+
+    That also frees a membership that has formed under heavy loss, and waits for a first message which no node
+    has any more. Corosync 3.1.9 then logs "Retransmit List: 1" for minutes, even on a sound link.
+    """
+    subprocesses.run(["corosync-cmapctl", "-s", "runtime.force_gather", "str", "yes"], timeout)
 
 
 def restart_synchronization(timeout: float) -> None:

@@ -20,6 +20,7 @@ from pve_corosync.node import (
     etc_pve_client,
     files,
     link_block,
+    process_group,
     runs,
     sent_files,
     subprocesses,
@@ -53,6 +54,8 @@ ARMED_GRACE_S = 2.0
 #: they do not connect, the step blocks the unstable links.
 CONNECT_S = 1.5
 BUSY_DAEMON_S = 0.5
+#: seconds between two nodes' turns to have a stuck membership formed anew. The first one's usually suffices.
+TURN_S = 0.5
 #: seconds that a step waits for writes to work again, after it has blocked a link that failed the test
 #: writes. knet needs time to mark that link as down, and the rollback must not take it for a working link.
 RECOVERY_S = 5.0
@@ -290,10 +293,12 @@ class StepExecutor:
             self.block_links(block)
         return is_taken
 
+    def compute_block_s(self, block: dict) -> float:
+        return min(self.remaining(), block.get("until_s", math.inf) - self.elapsed())
+
     def block_links(self, block: dict) -> None:
-        seconds = min(self.remaining(), block.get("until_s", math.inf) - self.elapsed())
         with self.noting_block_failure():
-            link_block.block(block["sockets"][self.node], seconds)
+            link_block.block(block["sockets"][self.node], self.compute_block_s(block))
             self.record_time("blocked")
 
     def try_links(self, trial: dict) -> None:
@@ -445,10 +450,17 @@ class StepExecutor:
 
         A peer's reload can come before or after this node's file is written. So success is judged by the
         version that the daemon runs, and a refused reload is tried once more.
+
+        If a reload hangs for half of a block's time, the membership may be stuck, and is formed anew. The
+        nodes take turns, because one that is already forming it would give up on its peers (totemsrp.c).
         """
         refusals: list[str] = []
-        for _attempt in range(3):
-            answer = daemon.reload(timeout=min(daemon.RELOAD_TIMEOUT, max(1.0, self.remaining())))
+        for attempt in range(3):
+            seconds = self.remaining()
+            if may_be_stuck := not attempt and "blocked" in self.outcome["seconds"]:
+                block = self.step["block"]
+                seconds = self.compute_block_s(block) / 2 + sorted(block["after_s"]).index(self.node) * TURN_S
+            answer = daemon.reload(timeout=min(daemon.RELOAD_TIMEOUT, max(1.0, seconds)))
             text = answer["error"] or "the reload was accepted"
             self.record_time("reload")
             pause = time.monotonic() + (0.25 if answer["refused"] else 1.0 if answer["running"] else 0.0)
@@ -464,6 +476,8 @@ class StepExecutor:
                 return [], f"{text}. The new file is in place: systemctl start corosync"
             if answer["refused"]:
                 refusals += [answer["error"]]
+            elif may_be_stuck and not answer["ok"]:
+                process_group.form_membership(BUSY_DAEMON_S)
             if len(refusals) > 1 or self.remaining() <= 0:
                 break
         return refusals, text

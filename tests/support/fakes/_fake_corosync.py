@@ -66,8 +66,10 @@ def syncing(state):
     return time.time() < state["syncs_until"]
 
 
-def cfgtool(_state, _args):
+def cfgtool(before, _args):
     print("Reloading corosync.conf...", flush=True)
+    if before.get("misses_message"):  # the membership delivers nothing, though the daemon answers queries
+        time.sleep(60)
     with change() as state:
         if not state["running"]:
             return fail(NOT_RUNNING["corosync-cfgtool"])
@@ -90,6 +92,10 @@ def cmapctl(state, args):
         time.sleep(60)
     if not state["running"]:
         return fail(NOT_RUNNING["corosync-cmapctl"])
+    if "runtime.force_gather" in args:
+        with change() as current:
+            current["misses_message"] = False
+        return 0
     if syncing(state):
         return fail("Failed to initialize iteration. Error CS_ERR_TRY_AGAIN")
     rows = stats_rows(state) if args[:2] == ["-m", "stats"] else map_rows(state)
