@@ -415,6 +415,17 @@ MENDED = {
     "the names' network drops large packets beside an edit that moves the names": """minimum/3/old:
         the pillar is protected; operator; move_names ring0 unapplied; lan drops packets above 1000 bytes;
         the watch checks""",
+    "one pair has lost a network, and the only other one stalls all writes": """minimum/3/generated:
+        lan fails between pve2 and pve3; ring0 loses 30 %; operator""",
+    "a pair's last link turns lossy as a run is about to remove its strict pings": """home lab/4/bare:
+        add_ring cable; leave_lossy_links is on; operator; cable fails between pve2 and pve3;
+        lan loses 30 % after the plan; hasty operator""",
+    "the traffic passes over a network that turns lossy, and the run is interrupted": """
+        rented/4/generated/routed=public: add_ring public; leave_lossy_links is on; operator; remove private;
+        public loses 10 % on pve1 after the plan; renumber public; Ctrl-C after change 2; failback""",
+    "a console's step loses its network, and no test shows the stall": """rented/4/bare:
+        echoes are filtered; private fails; operator; the master is cut off; private returns;
+        public drops large packets before the first step; hasty operator""",
 }
 
 

@@ -184,6 +184,14 @@ KNOWN_FAILURES = {
             "ring0 loses 10 %",
         ),
     ),
+    "only one console has left a network whose fault both filters hide": KnownFailure(
+        """rented/4/bare: echoes are filtered; public closes the test ports; public drops large packets;
+        private fails; operator; the master is cut off; private returns;
+        public drops large packets before the first step; hasty operator""",
+        "truth: private is shown as UNSTABLE on pve1, and has no fault",
+        "Every path that Corosync sends on is blamed. Only that console's report names the other consoles.",
+        faults=("echoes are filtered", "public closes the test ports", "the master is cut off"),
+    ),
     "a node has stepped back from a network on which both filters stop every test": KnownFailure(
         """minimum/3/generated: the pillar is protected; operator; ring0 passes 100 echoes a second;
         ring0 closes the test ports; lan fails; ring0 loses 5 % on pve3""",
@@ -209,11 +217,6 @@ KNOWN_FAILURES = {
         "time: salt-run corosync.failback has left writes stopped, though cable is sound between pve1, pve2",
         "The links are final, so nothing rolls back. The run names the failover; an armed watch makes it.",
         seeds=(266, 473),
-    ),
-    "one pair has lost a network, and the only other one stalls all writes": KnownFailure(
-        "minimum/3/generated: lan fails between pve2 and pve3; ring0 loses 30 %; operator",
-        "time: the operator has left writes stopped, though lan is sound between pve1, pve2",
-        "It takes a stop on one node of that pair, and then a failover. Nothing plans both (limits.md).",
     ),
     "the network of a failover is removed from the pillar, and fails": KnownFailure(
         """guide, migration network/3/old: private fails; bulk fails; operator; remove public;

@@ -9,6 +9,7 @@ no harm  If the product makes writes stall, it ends that within 40 s, and withou
 import contextlib
 import itertools
 import math
+from unittest import mock
 
 from tests.support.incidents.instability import StabilityJudge
 from tests.support.incidents.rules import BrokenRule
@@ -34,10 +35,15 @@ class TimeJudge(StabilityJudge):
         world.nodes.stopwatches.append(self._count)
 
     def accept_fault(self):
-        """Take the cluster for given after a change of the hardware, which may keep a stall from ending."""
+        """Take the cluster for given after a change of the hardware, which may keep a stall from ending.
+
+        A step's block hides a stall only until that step ends, so that stall is given too.
+        """
         self._count(0)
         self.stalled, self.stalled_s = {}, 0.0
         self.accept_state()
+        with mock.patch.object(self.sim, "muted", frozenset()):
+            self.waits = {name: max(s, self.sim.network_seconds(name)) for name, s in self.waits.items()}
 
     def judge_stall(self, waits, is_foreseeable):
         self.stalled = waits | self.stalled
