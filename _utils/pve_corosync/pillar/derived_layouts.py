@@ -15,8 +15,8 @@ from dataclasses import replace
 from itertools import chain
 
 from pve_corosync import addresses as ip
-from pve_corosync.pillar.layout import Layout, Link
-from pve_corosync.pillar.link_options import FAST_PING, MAX_LINK, OPTIONS, FastPing, rank_links
+from pve_corosync.pillar.layout import Layout, Link, rank_layout_links
+from pve_corosync.pillar.link_options import FAST_PING, MAX_LINK, OPTIONS, FastPing
 
 PREFIX = "avoid-"
 VIA = "-via-"
@@ -202,7 +202,7 @@ def demote_links(links: dict[int, Link], avoided: Collection[str]) -> dict[int, 
     The links are unchanged if they are ranked so already. No priority is lower than the default of 1, so the
     other links are raised.
     """
-    order = rank_links({number: link.options for number, link in links.items()})
+    order = rank_layout_links(links)
     preferred = [number for number in order if links[number].network not in avoided]
     if order[: len(preferred)] == preferred:
         return links

@@ -31,6 +31,11 @@ class Link:
     is_backup: bool = field(default=False, compare=False)
 
 
+def rank_layout_links(links: dict[int, Link]) -> list[int]:
+    """Return the numbers of the links, in the order in which Corosync prefers them."""
+    return rank_links({number: link.options for number, link in links.items()})
+
+
 @dataclass(frozen=True)
 class QuorumDevice:
     """The pillar's ``device``."""
@@ -103,7 +108,7 @@ class Layout:
     @property
     def ranked(self) -> list[int]:
         """The numbers of the links, in the order in which Corosync prefers them."""
-        return rank_links({number: link.options for number, link in self.links.items()})
+        return rank_layout_links(self.links)
 
     @property
     def preferred(self) -> Link:

@@ -5,7 +5,7 @@ Findings explain the choice of the network, and what the cluster's networks cann
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -20,7 +20,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options, lossy_links
 from pve_corosync.pillar.config import ClusterConfig
-from pve_corosync.pillar.layout import Link
+from pve_corosync.pillar.layout import Link, rank_layout_links
 from pve_corosync.rules import all_rules, totem
 from pve_corosync.rules import links as link_rules
 
@@ -85,11 +85,7 @@ def check_preferred_link(config: ClusterConfig, cluster: Cluster) -> Iterator[Fi
     yield found("adopt-public", case, words=words, network=public, private=private, link=number)
 
 
-def _rank_links(links: Mapping[int, Link]) -> list[int]:
-    return link_options.rank_links({number: link.options for number, link in links.items()})
-
-
-def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> dict[int, dict[str, Any]]:
+def _align_links(failover: dict[int, Link], normal: dict[int, Link]) -> dict[int, dict[str, Any]]:
     """Return the links of the failover layout in pillar form, renumbered to match the normal layout.
 
     A link whose number differs between the layouts is replaced at the failover and again at the failback,
@@ -101,9 +97,9 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
     numbers = {link.network: number for number, link in normal.items()}
     if all(numbers.get(link.network, number) == number for number, link in failover.items()):
         return {}
-    preferred = {failover[number].network: failover[number] for number in _rank_links(failover)}
+    preferred = {failover[number].network: failover[number] for number in rank_layout_links(failover)}
     order = [*(preferred | numbers)]
-    first = normal[_rank_links(normal)[0]].network
+    first = normal[rank_layout_links(normal)[0]].network
     if first == order[0] != normal[min(normal)].network:
         # Both layouts prefer the same network, so the priorities do not show which network the failover
         # leaves. Only the differing link numbers can show that, and renumbering would erase the difference.
