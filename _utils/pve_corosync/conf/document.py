@@ -191,6 +191,10 @@ class Document:
             for link in sorted({*addresses, *blocks})
         }
 
+    def link_options(self) -> dict[int, dict[str, str]]:
+        """Return ``{link: {key: value}}``: the ``options`` of :meth:`links`."""
+        return {number: link["options"] for number, link in self.links().items()}
+
     # ---- changing: all edits of a change at once, so that one that is refused changes nothing --------------
 
     def set(self, path: str, value: str | int) -> None:

@@ -50,8 +50,7 @@ def find_obstacles(text: str, encrypts: bool = False) -> tuple[Obstacle, ...]:
         problems.append(Obstacle("system.priority", "priority", {"value": priority}))
     token = corosync_timers.token_timeout(totem, len(votes))
     if len(votes) > 1:
-        links = {number: link["options"] for number, link in document.links().items()}
-        problems += _check_ping_timeouts(links, token)
+        problems += _check_ping_timeouts(document.link_options(), token)
     return tuple(problems)
 
 

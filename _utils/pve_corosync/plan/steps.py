@@ -186,7 +186,7 @@ class Builder:
     def find_carrier(self) -> Addresses | None:
         """Return the addresses of the working link that Corosync prefers after the steps so far."""
         links = self._get_common_links()
-        options = {n: link["options"] for n, link in self.doc.links().items()}
+        options = self.doc.link_options()
         ranked = rank_links({n: options.get(n, {}) for n in self.view.list_working(links)})
         return links[ranked[0]].addresses if ranked else None
 
@@ -456,7 +456,7 @@ def _rank(wanted: Wanted) -> list[int]:
 
 
 def _find_preferred(doc: conf.Document) -> int | None:
-    ranked = rank_links({number: link["options"] for number, link in doc.links().items()})
+    ranked = rank_links(doc.link_options())
     return ranked[0] if ranked else None
 
 

@@ -144,7 +144,7 @@ class StepMonitor:
         is_planned_on_healthy_network = step.carrier and self.plan.path == "planned"
         if step.act == "restart" or step.trial or is_planned_on_healthy_network:
             return None
-        options = {number: link["options"] for number, link in conf.parse(step.conf).links().items()}
+        options = conf.parse(step.conf).link_options()
         known = self._view(self.planned_from)
         usable = known.pairs.keys() - known.cut.keys()
         return next((number for number in rank_links(options) if step.links[number] in usable), None)

@@ -15,6 +15,7 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster.certificates import accept_all_kept
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import find_missing_units
+from pve_corosync.cluster.layouts.base_layout import read_link_options
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import EXIT, checked
 from pve_corosync.cluster.responses import shorten_error
@@ -22,7 +23,7 @@ from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import has_options
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message, join_pairs
-from pve_corosync.pillar import link_options, lossy_links
+from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.keys import KNET_MTU
 from pve_corosync.plan import link_timers, phases
 from pve_corosync.report import ChecklistItem
@@ -318,8 +319,7 @@ def _options(world: World, node: Node) -> Iterable[str]:
         yield "local file missing or not readable"
         return
     for number, link in sorted(world.links.items()):
-        block = node.conf.interfaces.get(number, {})
-        have = {key: value for key, value in block.items() if key in link_options.PILLAR_NAMES}
+        have = read_link_options(node.conf, number)
         if not any(has_options(have, link, number in numbers) for numbers in world.yielding):
             options = ", ".join(f"{key} {value}" for key, value in have.items())
             yield f"link {number} has {options or 'no options'}"
