@@ -206,10 +206,13 @@ def demote_links(links: dict[int, Link], avoided: Collection[str]) -> dict[int, 
     preferred = [number for number in order if links[number].network not in avoided]
     if order[: len(preferred)] == preferred:
         return links
-    demoted = {}
-    for number, link in links.items():
-        options = {key: value for key, value in link.options.items() if key != PRIORITY}
-        if number in preferred:
-            options[PRIORITY] = str(1 + len(preferred) - preferred.index(number))
-        demoted[number] = replace(link, options=options)
-    return demoted
+    raised = {number: str(1 + len(preferred) - rank) for rank, number in enumerate(preferred)}
+    return {number: replace_priority(link, raised.get(number)) for number, link in links.items()}
+
+
+def replace_priority(link: Link, priority: str | None) -> Link:
+    """Return the link with another priority; None removes its priority."""
+    options = {key: value for key, value in link.options.items() if key != PRIORITY}
+    if priority:
+        options[PRIORITY] = priority
+    return replace(link, options=options)

@@ -18,7 +18,7 @@ from pve_corosync.addresses import canonical, family
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.pillar import lossy_links
-from pve_corosync.pillar.derived_layouts import PRIORITY, demote_links
+from pve_corosync.pillar.derived_layouts import PRIORITY, demote_links, replace_priority
 from pve_corosync.pillar.layout import Layout, Link, Member
 from pve_corosync.pillar.link_options import MAX_LINK, rank_links
 
@@ -272,10 +272,7 @@ def _rank_kept_last(layout: Layout, links: dict[int, Link]) -> dict[int, Link]:
     if not (is_left or is_displaced):
         return links
     for number, link in kept.items():
-        options = {key: value for key, value in link.options.items() if key != PRIORITY}
-        if priority := configured.get(link.network, {}).get(PRIORITY):
-            options[PRIORITY] = priority
-        kept[number] = replace(link, options=options)
+        kept[number] = replace_priority(link, configured.get(link.network, {}).get(PRIORITY))
     return demote_links(links | kept, {link.network for link in kept.values()})
 
 
