@@ -231,9 +231,8 @@ class Builder:
         others = {n: sig for n, sig in links.items() if n not in blocked}
         if not blocked or not others or view.apart(others):
             return
-        membership_s = (view.cluster.token() + view.cluster.consensus()) / 1000
-        after_s, until_s = self.escape.schedule_block(view.running, membership_s)
-        loss_s = 0.0 if view.connected and all(view.connected.values()) else membership_s
+        after_s, until_s = self.escape.schedule_block(view.running, view.cluster.membership_s)
+        loss_s = 0.0 if view.connected and all(view.connected.values()) else view.cluster.membership_s
         step = self.steps.pop()
         connected = {n: pairs for n, pairs in step.wait.connected.items() if n not in blocked}
         self._add(
@@ -304,7 +303,7 @@ class Builder:
         view = self.view
         names = {n: view.network_of(sig.addresses) for n, sig in sorted(links.items())}
         least = SHORTEST_DEADLINE_S if act == "local" else PVE_DEADLINE_S
-        deadline = max(least, math.ceil(3 * (view.cluster.token() + view.cluster.consensus()) / 1000))
+        deadline = max(least, math.ceil(3 * view.cluster.membership_s))
         number = len(self.steps) + 1
         writers = list[str]()
         if act in ("publish", "cluster"):

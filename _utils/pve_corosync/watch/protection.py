@@ -110,17 +110,12 @@ class _Assessment:
         withstands_loss = all(traffic.withstands_loss(node, n) for node, links in self.senders for n in links)
         return LOSSY_LINKS if withstands_loss else SECOND_LINK
 
-    @property
-    def membership_s(self) -> float:
-        """The time after a cut for which Corosync takes no reload, because it forms a new membership."""
-        return (self.cluster.token() + self.cluster.consensus()) / 1000
-
     def estimate_cut(self) -> int | None:
         """Return the usual seconds without a write after a network fails; None if an operator must act."""
         if self.level == MANUAL:
             return None
         if self.level == WATCH:
-            return round(max(self.membership_s, self.hold + DECISION_S) + RECONNECT_S)
+            return round(max(self.cluster.membership_s, self.hold + DECISION_S) + RECONNECT_S)
         options = [node.interfaces.get(number, {}) for node, links in self.senders for number in links]
         return math.ceil(max(ping_timeout(row, self.cluster.token()) for row in options) / 1000)
 
@@ -176,7 +171,7 @@ class _Assessment:
         worst_s = round(usual_s + self.cluster.token() / 1000)
         if worst_s <= ha.SAFE_LOSS:
             return
-        if self.hold + DECISION_S > self.membership_s:
+        if self.hold + DECISION_S > self.cluster.membership_s:
             setting, advice = "hold", format_message("faster/hold", value=self.hold)
         else:
             setting, advice = advise_faster_membership(self.cluster)
