@@ -72,8 +72,7 @@ def list_heirs(cluster: Cluster, leaving: str = "") -> list[str]:
     connected = set[int]().union(*(node.members for node in cluster.members.values()))
     offline = []
     for name, row in cluster.nodelist.items():
-        is_reinstalled = name in cluster.answered and cluster.node(name).fresh
-        if name != leaving and row["nodeid"] not in connected and not is_reinstalled:
+        if name != leaving and row["nodeid"] not in connected and name not in cluster.reinstalled:
             offline.append(name)
     votes = cluster.votes()
     expected = count_expected(cluster)

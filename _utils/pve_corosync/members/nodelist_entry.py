@@ -38,8 +38,8 @@ def check_quorum_without(node: str, cluster: Cluster) -> list[Finding]:
     others = get_running_peers(cluster, node)
     if cluster.with_quorum or not is_listed(cluster, node) or find_device_users(others):
         return []
-    fresh = [name for name, peer in cluster.answered.items() if peer.fresh]
-    absent = sorted({name for peer in others.values() for name in peer.nodelist} - {node, *others, *fresh})
+    listed = {name for peer in others.values() for name in peer.nodelist}
+    absent = sorted(listed - {node, *others, *cluster.reinstalled})
     words = {"remove": commands.command("remove", node, force=["remove-no-quorum"]), "absent": absent}
     variant = "absent" if absent else ""
     return [found("rebuild-no-quorum", variant, node=node, nodes=sorted(others), words=words)]

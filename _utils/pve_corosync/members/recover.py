@@ -118,8 +118,7 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
 
 
 def _explain_no_quorum(cluster: Cluster) -> list[Finding]:
-    fresh = [name for name, node in cluster.answered.items() if node.fresh]
-    hints = check_quorum_without(fresh[0], cluster) if fresh else []
+    hints = check_quorum_without(cluster.reinstalled[0], cluster) if cluster.reinstalled else []
     return [found("recover-refused", "quorum"), *hints]
 
 

@@ -74,7 +74,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
         cluster = run.observe_cluster()  # the others had answered before the one that is off was given up
     others = _list_remaining(request, node, cluster)
     if is_out(request.layout, node, cluster):  # an earlier removal was cut off, or pvecm delnode was typed
-        if (cluster.view.qdevice or _drops_device(request)) and not _is_reinstalled(node, cluster):
+        if (cluster.view.qdevice or _drops_device(request)) and node not in cluster.reinstalled:
             run.add_findings(found("remove-keep-off", node=node))
         if test:
             return run.ends("test", format_message("take-out/already", node=node))
@@ -89,7 +89,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     tolerated = [*force, "remove-qdevice"]  # so that one refusal names all that is to do
     if not errors(findings, tolerated):
         member = choose_writer(others, cluster)
-    if member and not _is_reinstalled(node, cluster):
+    if member and node not in cluster.reinstalled:
         # once the others have left the arbiter, it votes for a node that is only cut off
         if no_quorum or with_device or errors(findings, force):
             findings += _only_cut_off(run, node, member, addresses)
@@ -98,7 +98,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     # HA starts the node's guests as soon as it has quorum, even if these guests make the run refuse.
     has_ended = not (test or errors(findings, tolerated)) and end_receives_from(run, cluster, node, member)
     # a node that is alive may run its guests, and a reinstalled one keeps its own for a recovery
-    if not errors(findings, tolerated) and not (no_quorum and _is_reinstalled(node, cluster)):
+    if not errors(findings, tolerated) and not (no_quorum and node in cluster.reinstalled):
         findings += _check_guests(run, cluster, node, member, no_quorum, test)
     if run.refused([yielding(item, force) for item in findings]):
         return end_refused(run, has_ended)
@@ -126,7 +126,7 @@ def _plan_steps(request: Request, node: str, cluster: Cluster, with_device: bool
     """Return the steps that take the node out of the files; none if ``pvecm delnode`` can do it."""
     layout = request.layout
     others = {name: cluster.node(name) for name in _list_remaining(request, node, cluster)}
-    fresh = [name for name in cluster.nodelist if name != node and _is_reinstalled(name, cluster)]
+    fresh = [name for name in cluster.nodelist if name != node and name in cluster.reinstalled]
     if find_read_only(others) or _is_outvoted(request, node, cluster, fresh):
         steps = plan_removal(layout, node, cluster, fresh=fresh, with_device=with_device)
         # without a majority nothing can be published; the next removal does that
@@ -171,7 +171,7 @@ def _name_what_is_left(
         else:
             qdevice.remove_leftovers(run, others, cluster)
     run.add_findings(*revoke_old_keys(run, node, member, joined=False))
-    is_gone = node in run.request.layout.nodes and not _is_reinstalled(node, cluster)
+    is_gone = node in run.request.layout.nodes and node not in cluster.reinstalled
     if is_gone and dismiss_node(run, node, others):  # a second try needs the node's addresses in the pillar
         run.add_findings(found("remove-in-pillar", node=node))
     key = "take-out/no-member" if result == "already" else "take-out/done"
@@ -316,7 +316,7 @@ def _list_remaining(request: Request, node: str, cluster: Cluster) -> list[str]:
     others = [name for name in request.layout.nodes if name != node]
     remaining = []
     for name in others:
-        is_excused = name in request.skip or name not in cluster.nodelist or _is_reinstalled(name, cluster)
+        is_excused = name in request.skip or name not in cluster.nodelist or name in cluster.reinstalled
         if cluster.node(name).runs or not is_excused:
             remaining.append(name)
     return remaining if any(cluster.node(name).runs for name in remaining) else others
@@ -325,11 +325,7 @@ def _list_remaining(request: Request, node: str, cluster: Cluster) -> list[str]:
 def _list_absent(node: str, cluster: Cluster) -> list[str]:
     """Return the other members that keep their old files, because they report no running Corosync."""
     others = [name for name in cluster.nodelist if name != node]
-    return [name for name in others if not (cluster.node(name).runs or _is_reinstalled(name, cluster))]
-
-
-def _is_reinstalled(node: str, cluster: Cluster) -> bool:
-    return node in cluster.answered and cluster.node(node).fresh
+    return [name for name in others if not (cluster.node(name).runs or name in cluster.reinstalled)]
 
 
 def _alive(node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding]:

@@ -150,8 +150,7 @@ def find_cut_off(cluster: Cluster, layout: Layout) -> list[str]:
     a stopped Corosync: a run does not wait for a skipped node's response, so the run's plan and its checklist
     would otherwise keep different links, depending on whether the response has arrived.
     """
-    fresh = [name for name, node in cluster.answered.items() if node.fresh]
-    skipped = [name for name in layout.nodes if name not in (*cluster.nodes, *fresh)]
+    skipped = [name for name in layout.nodes if name not in (*cluster.nodes, *cluster.reinstalled)]
     return [
         name
         for name in skipped
