@@ -15,8 +15,8 @@ from dataclasses import replace
 from itertools import chain
 
 from pve_corosync import addresses as ip
-from pve_corosync.pillar.layout import Layout, Link
-from pve_corosync.pillar.link_options import FAST_PING, MAX_LINK, OPTIONS, FastPing, rank_links
+from pve_corosync.pillar.layout import Layout, Link, rank_layout_links
+from pve_corosync.pillar.link_options import FAST_PING, MAX_LINK, OPTIONS, FastPing
 
 PREFIX = "avoid-"
 VIA = "-via-"
@@ -202,14 +202,17 @@ def demote_links(links: dict[int, Link], avoided: Collection[str]) -> dict[int, 
     The links are unchanged if they are ranked so already. No priority is lower than the default of 1, so the
     other links are raised.
     """
-    order = rank_links({number: link.options for number, link in links.items()})
+    order = rank_layout_links(links)
     preferred = [number for number in order if links[number].network not in avoided]
     if order[: len(preferred)] == preferred:
         return links
-    demoted = {}
-    for number, link in links.items():
-        options = {key: value for key, value in link.options.items() if key != PRIORITY}
-        if number in preferred:
-            options[PRIORITY] = str(1 + len(preferred) - preferred.index(number))
-        demoted[number] = replace(link, options=options)
-    return demoted
+    raised = {number: str(1 + len(preferred) - rank) for rank, number in enumerate(preferred)}
+    return {number: replace_priority(link, raised.get(number)) for number, link in links.items()}
+
+
+def replace_priority(link: Link, priority: str | None) -> Link:
+    """Return the link with another priority; None removes its priority."""
+    options = {key: value for key, value in link.options.items() if key != PRIORITY}
+    if priority:
+        options[PRIORITY] = priority
+    return replace(link, options=options)
