@@ -17,6 +17,9 @@ from pve_corosync.tools import corosync
 
 log = logging.getLogger(__name__)
 
+#: seconds between two nodes' turns to call :func:`form_membership`. A node that is already forming one would
+#: take the call for the end of its consensus timeout, and give up on its peers (exec/totemsrp.c).
+TURN_S = 0.5
 #: joins the group and leaves it, which no tool of Corosync does. 1 is ``CS_OK``, and 6 ``CS_ERR_TRY_AGAIN``.
 #: It must neither just end nor be killed. During a synchronization, the leave that Corosync then sends would
 #: overtake the join, and the group would list a dead process for ever (exec/cpg.c: cpg_lib_exit_fn).
@@ -46,8 +49,8 @@ def drop_departed_nodes(timeout: float) -> None:
 def form_membership(timeout: float) -> None:
     """Have Corosync act as after a lost token. Nodes that reach each other form a membership again at once.
 
-    That also frees a membership that has formed under heavy loss, and waits for a first message which no node
-    has any more. Corosync 3.1.9 then logs "Retransmit List: 1" for minutes, even on a sound link.
+    That also frees a membership that has formed after heavy loss, and waits for a message that no node sends
+    again. Corosync 3.1.9 then logs the same "Retransmit List" for minutes, even on a sound link.
     """
     subprocesses.run(["corosync-cmapctl", "-s", "runtime.force_gather", "str", "yes"], timeout)
 

@@ -54,8 +54,6 @@ ARMED_GRACE_S = 2.0
 #: they do not connect, the step blocks the unstable links.
 CONNECT_S = 1.5
 BUSY_DAEMON_S = 0.5
-#: seconds between two nodes' turns to have a stuck membership formed anew. The first one's usually suffices.
-TURN_S = 0.5
 #: seconds that a step waits for writes to work again, after it has blocked a link that failed the test
 #: writes. knet needs time to mark that link as down, and the rollback must not take it for a working link.
 RECOVERY_S = 5.0
@@ -451,15 +449,15 @@ class StepExecutor:
         A peer's reload can come before or after this node's file is written. So success is judged by the
         version that the daemon runs, and a refused reload is tried once more.
 
-        If a reload hangs for half of a block's time, the membership may be stuck, and is formed anew. The
-        nodes take turns, because one that is already forming it would give up on its peers (totemsrp.c).
+        If a reload hangs for half of a block's time, the membership may be stuck, and is formed anew.
         """
         refusals: list[str] = []
         for attempt in range(3):
             seconds = self.remaining()
             if may_be_stuck := not attempt and "blocked" in self.outcome["seconds"]:
                 block = self.step["block"]
-                seconds = self.compute_block_s(block) / 2 + sorted(block["after_s"]).index(self.node) * TURN_S
+                turn_s = process_group.TURN_S * sorted(block["after_s"]).index(self.node)
+                seconds = self.compute_block_s(block) / 2 + turn_s
             answer = daemon.reload(timeout=min(daemon.RELOAD_TIMEOUT, max(1.0, seconds)))
             text = answer["error"] or "the reload was accepted"
             self.record_time("reload")

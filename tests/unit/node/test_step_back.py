@@ -174,8 +174,12 @@ def test_a_failed_write_reports_the_peers_to_which_corosync_has_sent_meanwhile(p
     assert (test["reaches"], test["has_met"]) == ([], has_met)
 
 
-def list_repairs(programs, hangs_s, listed=(4, 7), **request):
+NODELIST = "nodelist {\n" + "".join(f"node {{\nname: pve{n}\nnodeid: {n}\n}}\n" for n in (1, 2, 3)) + "}\n"
+
+
+def list_repairs(programs, hangs_s, listed=(4, 7), node="pve1", **request):
     """Return ``(second, repair)`` for a test of 15 s on a node whose writes hang for some seconds."""
+    files.replace(files.path(files.LOCAL_CONF), NODELIST.encode(), None)
     programs["corosync-quorumtool"] = "Quorate: Yes\n"
     programs["corosync-cpgtool"] = "GRP_NAME,PID,NODEID\n" + "".join(f"pve_dcdb_v1,99,{n}\n" for n in listed)
     now, repairs = 0, []
@@ -193,6 +197,7 @@ def list_repairs(programs, hangs_s, listed=(4, 7), **request):
         mock.patch.object(step_back, "time", mock.Mock(monotonic=lambda: now)),
         mock.patch.object(step_back.corosync, "quorum", return_value={"members": [4, 7]}),
         mock.patch.object(step_back.cluster_file, "wait_writable", wait_writable),
+        mock.patch.object(files, "host", return_value=node),
     ):
         assert step_back.try_write(15, **request) == {"can_write": True}
     return repairs
@@ -203,7 +208,12 @@ def test_a_departed_node_is_dropped_from_the_process_group_which_is_then_synchro
 
 
 def test_after_a_stop_a_pmxcfs_that_still_hangs_is_synchronized_once(programs):
-    assert list_repairs(programs, 10, is_after_stop=True) == [(9, "cpg_join")]
+    assert list_repairs(programs, 10, is_after_stop=True) == [(9, "force_gather"), (9, "cpg_join")]
+
+
+def test_a_later_node_forms_the_membership_in_its_turn_unless_the_first_has_helped(programs):
+    assert list_repairs(programs, 12, node="pve3", is_after_stop=True)[0] == (10, "force_gather")
+    assert list_repairs(programs, 9.5, node="pve3", is_after_stop=True) == []
 
 
 def test_the_group_is_left_alone_without_a_stop_and_while_corosync_may_still_form_its_membership(programs):
@@ -213,4 +223,4 @@ def test_the_group_is_left_alone_without_a_stop_and_while_corosync_may_still_for
 
 def test_a_pmxcfs_that_answers_no_read_makes_no_other_node_wait_for_it(programs):
     programs["stat"] = None
-    assert list_repairs(programs, 10, is_after_stop=True) == []
+    assert list_repairs(programs, 10, is_after_stop=True) == [(9, "force_gather")]  # which changes no group
