@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import re
 import sys
+from collections.abc import Iterable
 
 from pve_corosync.node import daemon, etc_pve_client, files, subprocesses
 from pve_corosync.tools import corosync
@@ -20,6 +22,8 @@ log = logging.getLogger(__name__)
 #: seconds between two nodes' turns to call :func:`form_membership`. A node that is already forming one would
 #: take the call for the end of its consensus timeout, and give up on its peers (exec/totemsrp.c).
 TURN_S = 0.5
+#: how many nodes get a turn. One suffices, but the first ones may be cut off.
+TURNS = 4
 #: joins the group and leaves it, which no tool of Corosync does. 1 is ``CS_OK``, and 6 ``CS_ERR_TRY_AGAIN``.
 #: It must neither just end nor be killed. During a synchronization, the leave that Corosync then sends would
 #: overtake the join, and the group would list a dead process for ever (exec/cpg.c: cpg_lib_exit_fn).
@@ -44,6 +48,12 @@ def drop_departed_nodes(timeout: float) -> None:
         log.warning("forming a new membership, because pmxcfs waits for the departed node IDs %s", departed)
         form_membership(timeout)
         restart_synchronization(timeout)
+
+
+def find_turn_s(name: str, nodes: Iterable[str]) -> float:
+    """Return the seconds after which a node may call :func:`form_membership`; infinity if it has no turn."""
+    turn = sum(other < name for other in nodes)
+    return turn * TURN_S if turn < TURNS else math.inf
 
 
 def form_membership(timeout: float) -> None:

@@ -449,16 +449,16 @@ class StepExecutor:
         A peer's reload can come before or after this node's file is written. So success is judged by the
         version that the daemon runs, and a refused reload is tried once more.
 
-        If a reload hangs for half of a block's time, the membership may be stuck, and is formed anew.
+        If a reload hangs under a block for longer than a new membership takes, that one is formed anew.
         """
         refusals: list[str] = []
+        block = self.step["block"] if "blocked" in self.outcome["seconds"] else {}
+        turn_s = process_group.find_turn_s(self.node, block.get("after_s", ()))
+        stuck_s = block.get("stuck_s", math.inf) + turn_s
         for attempt in range(3):
-            seconds = self.remaining()
-            if may_be_stuck := not attempt and "blocked" in self.outcome["seconds"]:
-                block = self.step["block"]
-                turn_s = process_group.TURN_S * sorted(block["after_s"]).index(self.node)
-                seconds = self.compute_block_s(block) / 2 + turn_s
-            answer = daemon.reload(timeout=min(daemon.RELOAD_TIMEOUT, max(1.0, seconds)))
+            may_be_stuck = not attempt and stuck_s < self.compute_block_s(block)
+            usual_s = min(daemon.RELOAD_TIMEOUT, max(1.0, self.remaining()))
+            answer = daemon.reload(timeout=stuck_s if may_be_stuck else usual_s)
             text = answer["error"] or "the reload was accepted"
             self.record_time("reload")
             pause = time.monotonic() + (0.25 if answer["refused"] else 1.0 if answer["running"] else 0.0)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import time
 
 from pve_corosync.cluster.majority import WriteTest
@@ -67,10 +68,11 @@ def _does_write_pass(end: float, is_after_stop: bool) -> bool:
         process_group.drop_departed_nodes(QUERY_S)
     if is_after_stop:  # not sooner: a write also hangs while Corosync forms its new membership
         node = Node(files.host(), {"local": {"text": files.read_text(files.path(files.LOCAL_CONF))}})
-        turn = sum(row["name"] < node.name for row in node.conf.nodes)
-        if turn and _can_write(turn * process_group.TURN_S):
-            return True
-        process_group.form_membership(QUERY_S)
+        turn_s = process_group.find_turn_s(node.name, (row["name"] for row in node.conf.nodes))
+        if turn_s < math.inf:
+            if turn_s and _can_write(turn_s):
+                return True
+            process_group.form_membership(QUERY_S)
         process_group.restart_synchronization(QUERY_S)
     return _can_write(max(LAST_WRITE_S, end - time.monotonic()))
 

@@ -28,6 +28,7 @@ class Block(LinkEnds):
 
     #: ``{node: seconds that it gives the reload before it blocks the links}``; with 0, it blocks at once
     after_s: dict[str, float]
+    stuck_s: float  #: the seconds after a node's block from which a reload should have passed
     until_s: int  #: the seconds after the start of the step at which all nodes unblock the links
     #: the seconds without quorum that blocking the links costs; 0 if other links keep the quorum
     loss_s: float

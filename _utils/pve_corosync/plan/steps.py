@@ -33,6 +33,7 @@ from pve_corosync.rules import packet_size
 
 DEVICE = "quorum.device"
 PVE_DELAY_S = 1.0  # pmxcfs dcdb.c: the writer sleeps 1 s between the file and the reload
+RELOAD_S = 4  #: the most seconds that a reload should take once a new membership has formed
 SHORTEST_DEADLINE_S = 20
 #: the same for a step that waits for /etc/pve: pmxcfs leaves its group when quorum is lost, and before
 #: pve-cluster 9.1.10 tries to join it every 6 s only; after a restart of corosync 7 to 17 s were measured.
@@ -237,7 +238,13 @@ class Builder:
         connected = {n: pairs for n, pairs in step.wait.connected.items() if n not in blocked}
         self._add(
             step,
-            block={**self._describe_ends(blocked), "after_s": after_s, "until_s": until_s, "loss_s": loss_s},
+            block={
+                **self._describe_ends(blocked),
+                "after_s": after_s,
+                "stuck_s": math.ceil(view.cluster.membership_s) + RELOAD_S,
+                "until_s": until_s,
+                "loss_s": loss_s,
+            },
             wait=replace(step.wait, connected=connected),
             deadline_s=step.deadline_s + math.ceil(max(after_s.values())),
             cost=f"{step.cost}; {format_message('cost/block', networks=[*self.escape.disturbed])}",

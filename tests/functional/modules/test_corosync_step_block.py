@@ -56,7 +56,7 @@ def test_a_reload_that_is_lost_is_repeated_under_a_block(staged, read_rules):
     assert outcome["ok"] and read_rules()
 
 
-@pytest.mark.parametrize("block", [BLOCK | {"after_s": {"pve1": 0}}, None], ids=["blocked", "no block"])
+@pytest.mark.parametrize("block", [BLOCK | {"stuck_s": 1}, None], ids=["blocked", "no block"])
 def test_a_membership_that_delivers_no_reload_is_formed_anew_only_under_a_block(staged, read_rules, block):
     staged.daemon(misses_message=True)
     outcome = staged.salt["corosync.step"]("run1", local(block=block, deadline_s=8 if block else 2))

@@ -1,11 +1,12 @@
 """A node's part in stepping back, with its programs replaced."""
 
 import json
+import math
 from unittest import mock
 
 import pytest
 from pve_corosync import conf
-from pve_corosync.node import files, step_back, subprocesses
+from pve_corosync.node import files, process_group, step_back, subprocesses
 
 from tests.support.simulator import simulation
 
@@ -209,6 +210,11 @@ def test_a_departed_node_is_dropped_from_the_process_group_which_is_then_synchro
 
 def test_after_a_stop_a_pmxcfs_that_still_hangs_is_synchronized_once(programs):
     assert list_repairs(programs, 10, is_after_stop=True) == [(9, "force_gather"), (9, "cpg_join")]
+
+
+def test_only_the_first_nodes_get_a_turn_so_that_no_answer_comes_late():
+    nodes = [f"pve{number}" for number in range(1, 7)]
+    assert [process_group.find_turn_s(name, nodes) for name in nodes] == [0, 0.5, 1, 1.5, math.inf, math.inf]
 
 
 def test_a_later_node_forms_the_membership_in_its_turn_unless_the_first_has_helped(programs):
