@@ -137,8 +137,15 @@ def find_stalling_minority(diagnosis: Diagnosis, silent: Collection[str] = ()) -
         return minority
     served = {pair for name, pairs in view.linked.items() for pair in pairs if view.is_up(name, pair)}
     stuck = _cover_pairs([pair for pair in stalling if pair not in served], {*diagnosis.nodes})
-    rest = advise_failover(diagnosis.without(stuck)) if _can_do_without(view, stuck) else Advice()
-    return stuck if rest.failover.layout and rest.failover.strategy == "live" else []
+    if _can_do_without(view, stuck) and _can_fail_over(diagnosis.without(stuck)):
+        return stuck
+    return []
+
+
+def _can_fail_over(diagnosis: Diagnosis) -> bool:
+    """Return whether a failover helps that needs no restart of Corosync."""
+    failover = advise_failover(diagnosis).failover
+    return bool(failover.layout) and failover.strategy == "live"
 
 
 def needs_failover(diagnosis: Diagnosis, stopped: Collection[str]) -> bool:

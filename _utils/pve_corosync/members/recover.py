@@ -118,8 +118,10 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
 
 
 def _explain_no_quorum(cluster: Cluster) -> list[Finding]:
-    hints = check_quorum_without(cluster.reinstalled[0], cluster) if cluster.reinstalled else []
-    return [found("recover-refused", "quorum"), *hints]
+    findings = [found("recover-refused", "quorum")]
+    if cluster.reinstalled:
+        findings += check_quorum_without(cluster.reinstalled[0], cluster)
+    return findings
 
 
 def _check_recovery(

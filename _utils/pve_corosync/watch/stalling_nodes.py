@@ -38,7 +38,7 @@ def list_spared(state: State, now: float) -> list[str]:
 def list_suspects(
     decision: Decision, seen: WatchedCluster, policy: WatchPolicy, state: State, now: float
 ) -> list[str]:
-    """Return the minority on whose paths alone loss was measured, if the watch has no other remedy. Pure."""
+    """Return the minority whose measured loss stalls the others, if the watch has no other remedy. Pure."""
     view = seen.view
     is_held = now < state.paused_until or seen.locked or seen.held
     if not policy.failover or is_held or not view.disturbing or list_just_paused(view.cluster):
@@ -48,8 +48,9 @@ def list_suspects(
     if not is_stuck and (decision.acts or advise_failover(seen.diagnosis).failover.layout):
         return []
     nodes = find_stalling_minority(seen.diagnosis)
-    if nodes and policy.failover != ANY_LAYOUT and needs_failover(seen.diagnosis, nodes):
-        nodes = nodes if ends_outage(seen.diagnosis.without(nodes), policy.failover) else []
+    needs_pillars_layout = nodes and policy.failover != ANY_LAYOUT and needs_failover(seen.diagnosis, nodes)
+    if needs_pillars_layout and not ends_outage(seen.diagnosis.without(nodes), policy.failover):
+        return []
     measured = ((pair, view.measure(name, pair)) for name, pairs in view.disturbing.items() for pair in pairs)
     lossy_pairs = [pair for pair, row in measured if row and (row.limit or row.loss >= UNSTABLE_LOSS)]
     lossy = {name for pair in lossy_pairs for name in pair}
